@@ -13,11 +13,13 @@ WITHOUT_CALLS := tests/controller/wiring tests/webhook/test_patches.py tests/web
 # How many histories `make test-histories` plays, and their seed. The time gives each run other histories.
 HISTORIES ?= 5000
 HISTORIES_SEED := $(shell date +%s)
+# The seeds that `make test-lifecycles` plays with each model: 3,000 that the time chooses.
+LIFECYCLE_SEEDS ?= $(shell now=$$(date +%s); echo $$now-$$((now + 3000)))
 # Which mutants `make mutants` draws from, how many of them it tests, and the seed. All of them would take many hours.
 MUTANTS ?= *
 MUTANTS_SAMPLE ?= 400
 MUTANTS_SEED := $(shell date +%s)
-.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-lifecycles test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -120,8 +122,13 @@ test-histories: $(VENV)/.test ## play new random histories against the model of 
 	@echo "to repeat this run: make test-histories HISTORIES=$(HISTORIES) HISTORIES_SEED=$(HISTORIES_SEED)"
 	KONDUCTOR_HISTORIES=$(HISTORIES) $(BIN)/python -m pytest --hypothesis-seed=$(HISTORIES_SEED) tests/controller/wiring/waiting/histories $(PYTEST_ARGS)
 
+test-lifecycles: $(VENV)/.test ## play new random episodes against the models of the Lua's lifecycles; LIFECYCLE_SEEDS=1000-2000 chooses them
+	@seeds=$(LIFECYCLE_SEEDS); \
+	  echo "to repeat this run: make test-lifecycles LIFECYCLE_SEEDS=$$seeds"; \
+	  LIFECYCLE_SEEDS=$$seeds $(PYTEST) tests/lua/test_model_*_lifecycles.py $(PYTEST_ARGS)
+
 test-sweep: $(VENV)/.test ## let each call of the controller to the API or to Redis meet each fault, in virtual time
-	KONDUCTOR_SWEEP=all $(PYTEST) tests/controller/wiring/fault_sweep $(PYTEST_ARGS)
+	KONDUCTOR_SWEEP=all $(PYTEST) tests/controller/wiring/fault_sweep/test_fault_sweep.py $(PYTEST_ARGS)
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \
@@ -197,7 +204,7 @@ bench-failover: $(VENV)/.all tools ## measure how long grants stop in a failover
 bench-page: $(VENV)/.all ## measure how soon a browser shows the page of koncli ui, and what that costs Redis
 	$(BIN)/python -m benchmarks.page $(BENCH_ARGS)
 
-measure-loss: $(VENV)/.all ## measure what a failover loses with and without KONDUCTOR_MIN_REPLICAS; ROUNDS=10
+measure-loss: $(VENV)/.all ## measure what a failover loses by default, and with KONDUCTOR_MIN_REPLICAS=0; ROUNDS=10
 	$(BIN)/python -m tests.faults.measure $(ROUNDS)
 
 ##@ The manual

@@ -13,6 +13,7 @@ from benchmarks.harness import Options, serving
 
 NAMES: Final = (
     "uncontended",
+    "durability",
     "released",
     "instructions",
     "footprint",

@@ -82,7 +82,7 @@ class Load:
 
     def hold(self, k: Konductor, name: str, seconds: float | None) -> None:
         """Hold a mutex for some seconds, or to the end."""
-        with k.mutex(name).lock(ttl="5m", renew=True) as lease:
+        with k.mutex(name).lock(ttl="5m") as lease:
             began = monotonic()
             self.stop.wait(seconds)
             self.held[name].append(Held(began, monotonic(), lease.token))

@@ -61,7 +61,7 @@ class KonductorSide:
         self._semaphore.define(1, ttl="10m")
 
     def wait(self) -> str:
-        return self._semaphore.acquire().holder
+        return self._semaphore.acquire(renew=False).holder
 
     def release(self, held: str) -> None:
         self._semaphore.release(held)
@@ -89,7 +89,7 @@ class AsyncSide(KonductorSide):
         if not hasattr(self._here, "runner"):
             self._here.runner = asyncio.Runner()
             self._here.semaphore = AsyncKonductor(self._url, namespace=NAMESPACE).semaphore(self._name)
-        lease: AsyncLease = self._here.runner.run(self._here.semaphore.acquire())
+        lease: AsyncLease = self._here.runner.run(self._here.semaphore.acquire(renew=False))
         return lease.holder
 
 

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tools.releases import releases
+from tools.releases import previous
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 __all__ = ["PRESENT", "RELEASE", "pythons"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
-RELEASE: Final = os.environ.get("BENCHMARK_BASELINE") or releases()[-1]
+RELEASE: Final = os.environ.get("BENCHMARK_BASELINE") or previous()
 """The commit or tag to compare with: the last release, unless the variable names another."""
 PRESENT: Final = "the present code"
 

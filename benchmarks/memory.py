@@ -62,7 +62,7 @@ def run(place: Place) -> list[Line]:
         semaphore = k.semaphore("x")
         semaphore.define(count)
         for number in range(count):
-            semaphore.acquire(holder=f"warehouse-loader-7c9d5b6f48/{number:012d}")
+            semaphore.acquire(holder=f"warehouse-loader-7c9d5b6f48/{number:012d}", renew=False)
     lines = [
         Line(
             "Konductor: all keys, 40-character holders, owner known",

@@ -44,7 +44,7 @@ def run(place: Place) -> list[Line]:
         host.semaphore("capped").define(4, max_per_namespace=2)
         host.semaphore("crowded").define(2 * OTHERS, "1h", max_per_namespace=OTHERS)
         for number in range(OTHERS):
-            host.semaphore("crowded").acquire(holder=f"@{GUESTS[number % len(GUESTS)]}/other-{number}")
+            host.semaphore("crowded").acquire(holder=f"@{GUESTS[number % len(GUESTS)]}/other-{number}", renew=False)
     with (
         patch.dict(os.environ, POD),
         listening(place, HOST),

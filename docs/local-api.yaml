@@ -564,7 +564,7 @@ components:
       - type: object
         required: [state]
         properties:
-          state: {enum: [held, lost, released]}
+          state: {enum: [held, unknown, lost, released]}
     Paused:
       allOf:
       - $ref: '#/components/schemas/Head'

@@ -232,16 +232,10 @@ class App:
         """Return the reference of the object that a command uses. Its key is that of the run if none was named."""
         return self.handle(self.ref(kind, name)).resolve()
 
-    def handle(self, ref: ObjectRef, *, whole: bool = False, as_pod: bool = False) -> Handle:
-        """Return the handle of an object of any kind. For `whole`, see `client`.
-
-        With `as_pod`, all processes of this pod or host count as one user of a lease (a granted lock or permit), so
-        that one koncli process can release what another has acquired.
-        """
+    def handle(self, ref: ObjectRef, *, whole: bool = False) -> Handle:
+        """Return the handle of an object of any kind. For `whole`, see `client`."""
         kind = Kind(ref.kind)
         client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}", whole=whole)
-        if as_pod:
-            client = client.as_pod()
         handle: Handle = getattr(client, kind.key)(**self.named(ref))  # such as `client.mutex(name=…, key=…)`
         return handle
 
@@ -250,9 +244,9 @@ class App:
         """Return the keyword arguments for a method such as `client.mutex`: `{"name": "table", "key": "orders"}`."""
         return {"name": ref.name, "key": ref.key or None}
 
-    def permits(self, ref: ObjectRef, *, as_pod: bool = False) -> PermitHandle:
+    def permits(self, ref: ObjectRef) -> PermitHandle:
         """Return the handle of an object that grants permits."""
-        return cast("PermitHandle", self.handle(ref, as_pod=as_pod))
+        return cast("PermitHandle", self.handle(ref))
 
     def find(self, target: ObjectRef) -> list[ObjectRef]:
         """Return the objects that a target means: the one that it names, or without a name all of its kind."""

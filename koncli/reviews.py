@@ -16,7 +16,6 @@ from konductor_core.check.documents import mapping_in
 from konductor_core.check.findings import Finding, finding
 from konductor_core.check.templates import JOB_MAKERS, templates_in
 from konductor_core.check.warnings import CheckWarning
-from konductor_core.conditions.cycles import CYCLE_ADVICE
 from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import is_of_other_group
 from konductor_core.values.identity import API_VERSION
@@ -39,7 +38,6 @@ if TYPE_CHECKING:
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.templates import PodTemplate
     from konductor_core.values.identity import ObjectRef
-    from konductor_webhook.validation.gate_cycles import GateTargets
 
 __all__ = ["Reviews", "reviews_of"]
 
@@ -75,8 +73,6 @@ class Reviews:
         # give the label to the pods.
         own_labels = _labels_by_warning(document) if self.is_whole else {}
         for text in texts:
-            if text.endswith(CYCLE_ADVICE):  # the check reports a cycle of Gates as a finding
-                continue
             if text in own_labels:
                 self.findings.append(_misplaced_label_finding(document, own_labels[text]))
             elif text not in self.known and text not in texts_of_lone_check:
@@ -89,13 +85,13 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     `pipeline` is what the check has read from the same documents: their objects, workloads and namespaces.
     """
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
-    gates: dict[ObjectRef, GateTargets] = {}  # `review` collects the Gates here, to find cycles among them
+    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects the Gates here, to find cycles among them
     defaults_by_namespace = _defaults(pipeline)
     namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
     for document in documents:
         namespace = namespaces.get(id(document), "")
         defaults = defaults_by_namespace.get(namespace, Defaults(image=""))
-        _review_document(reviews, document, defaults, gates)
+        _review_document(reviews, document, namespace, defaults, gates)
         if is_of_other_group(document.body):
             text = f"{document.id} is for LogicIQ's Konductor: write apiVersion: {API_VERSION}"
             reviews.refusals.append(finding(document, ("apiVersion",), text))
@@ -105,11 +101,11 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
 
 
 def _review_document(
-    reviews: Reviews, document: Document, defaults: Defaults, gates: dict[ObjectRef, GateTargets]
+    reviews: Reviews, document: Document, namespace: str, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]
 ) -> None:
     """Add the refusal of one document, or else its warnings."""
     templates = list(templates_in(document.body))
-    verdict = review(document.body, defaults, gates)
+    verdict = review(document.body, defaults, gates, namespace)
     # A message's line number is looked up in the first pod template, where the annotations are.
     place = replace(document, template=templates[0].path if templates else ())
     if refusal := _refused_name(document) or verdict.refusal:

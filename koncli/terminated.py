@@ -7,8 +7,13 @@ right after its start.
 import _signal  # type: ignore[import-not-found,unused-ignore]
 import sys
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from types import FrameType
+
 RESEND_AFTER_SECONDS = 0.001
-"""Seconds until a signal whose exception was dropped is sent again."""
+"""Seconds until a signal whose exception would be lost is sent again."""
 
 
 class TerminatedError(BaseException):
@@ -22,32 +27,53 @@ class TerminatedError(BaseException):
         self.signum = signum
 
 
-def end_on(handlers: dict[int, object]) -> None:
+def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") -> None:
     """Install signal handlers that raise `TerminatedError` or `KeyboardInterrupt`, and see that the exception arrives.
 
-    If a signal comes while a finalizer runs, such as that of a connection, Python drops the handler's exception and
-    passes it to `sys.unraisablehook`. That hook then starts a timer, which sends the signal again.
+    Python can lose a handler's exception in two places, so there a timer sends the signal again a moment later:
+
+    - During an import, Python and the imported module may drop the exception, or raise another in its place.
+    - During a finalizer, such as that of a connection, Python passes the exception to `sys.unraisablehook`.
     """
 
-    def resend(signum: int, interrupted: object) -> None:
-        """Handle the timer's SIGALRM, which has interrupted the stack frame `interrupted`."""
-        is_still_in_hook = getattr(interrupted, "f_globals", None) is globals()
-        if is_still_in_hook:  # an exception in the hook would be dropped again
-            _signal.setitimer(_signal.ITIMER_REAL, RESEND_AFTER_SECONDS)
+    def handle(signum: int, interrupted: "FrameType | None") -> None:
+        """Handle a signal, which has interrupted the stack frame `interrupted`."""
+        if _would_lose_exception(interrupted):
+            resend_soon(signum)
         else:
-            _signal.raise_signal(signum)
+            handlers[signum](signum, interrupted)
+
+    def resend_soon(signum: int) -> None:
+        def resend(_alarm: int, interrupted: "FrameType | None") -> None:
+            if _would_lose_exception(interrupted):
+                resend_soon(signum)
+            else:
+                _signal.raise_signal(signum)
+
+        _signal.signal(_signal.SIGALRM, resend)
+        _signal.setitimer(_signal.ITIMER_REAL, RESEND_AFTER_SECONDS)
 
     def dropped(unraisable: "sys.UnraisableHookArgs") -> None:
-        """Start the timer if the dropped exception is a signal's. Report any other exception as Python would."""
+        """Send the signal again if the dropped exception is a signal's. Report any other exception as Python would."""
         error = unraisable.exc_value
         signum = error.signum if isinstance(error, TerminatedError) else _signal.SIGINT
         if isinstance(error, TerminatedError | KeyboardInterrupt) and signum in handlers:
-            _signal.signal(signum, handlers[signum])  # the handler may have replaced itself when it ran
-            _signal.signal(_signal.SIGALRM, lambda _, frame: resend(signum, frame))
-            _signal.setitimer(_signal.ITIMER_REAL, RESEND_AFTER_SECONDS)
+            _signal.signal(signum, handle)  # the handler may have replaced itself when it ran
+            resend_soon(signum)
         else:
             sys.__unraisablehook__(unraisable)
 
     sys.unraisablehook = dropped
-    for signum, handler in handlers.items():
-        _signal.signal(signum, handler)
+    for signum in handlers:
+        _signal.signal(signum, handle)
+
+
+def _would_lose_exception(frame: "FrameType | None") -> bool:
+    """Return whether a stack frame is part of an import or of `sys.unraisablehook`."""
+    hook = getattr(sys.unraisablehook, "__code__", None)
+    while frame is not None:
+        code = frame.f_code
+        if code is hook or code.co_filename == "<frozen importlib._bootstrap>":
+            return True
+        frame = frame.f_back
+    return False

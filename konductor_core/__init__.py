@@ -4,7 +4,7 @@ from konductor_core import Konductor
 
 with Konductor("redis://localhost:6379/0", namespace="etl") as k:
     k.barrier("extract-complete").wait(timeout="2h")
-    with k.semaphore("load-concurrency").acquire(ttl="30s", renew=True) as lease:
+    with k.semaphore("load-concurrency").acquire(ttl="30s") as lease:
         load(fencing_token=lease.token)
 """
 
@@ -13,7 +13,6 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from konductor_core.deprecated import keep_former_modules
 from konductor_core.errors import (
     AlreadyDone,
     AlreadyWaiting,
@@ -144,8 +143,6 @@ _LAZY = {
     "WaitGroup": "handles._sync.latches",
 }
 """A public name → its module, which is imported at the first use of the name, because it needs many other modules."""
-
-keep_former_modules()
 
 if not TYPE_CHECKING:  # a type checker that saw `__getattr__` would accept any misspelt name
 

@@ -11,10 +11,11 @@
 -- A *note* is a fact about a participant, stored under a topic for the current cycle.
 -- With MAKES, naming a missing copy of a keyed object, such as `<name>/monday`, creates that copy.
 
+--@import attempts: attempts
 --@import barrier: BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target
 --@import coming: coming
 --@import keys: MAKES
---@import latch: change, number, publish_progress, save_and_announce, store_name, stored_reply
+--@import latch: change, number, publish_progress, save_and_announce, stored_reply
 --@import latch_lifecycle: load_latch
 --@import notes: notes
 --@import participants: participants
@@ -26,21 +27,11 @@
 --   attempt   the uid of its Job or pod, or '' for any other caller
 --   uid       the id of this one attempt
 --   pod       the uid of a running pod, which takes the arrival back if it leaves; or nil
---   ended     nil unless the call reports a pod that has ended: then 'rename' to ask for `rename_arrival`, or 'keep'
-
--- Moves an arrival that is stored under the uid of its Job or pod to the id of its work. Clients of earlier releases
--- look for it only under that id.
-local function rename_arrival(object, participant)
-  local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
-  if arrived_at and call('ZADD', object.arrivals, 'NX', arrived_at, participant.id) == 1 then
-    call('ZREM', object.arrivals, participant.uid)
-    store_name(object, participant.id, participant.name)
-  end
-end
+--   ended     set if the call reports a pod that has ended, or else nil
 
 -- True if a pod that has ended was counted before: it counts in only one cycle, however often it is reported. The zset
--- `cycles` has that cycle, and the note `tried` marks a reported attempt. A pod that an earlier release has counted in
--- the current cycle lacks that note. The result is then false, so that the caller writes the notes on its work.
+-- `cycles` has that cycle, and the note `tried` marks a reported attempt. Formats 1 and 2 have no notes. For a pod that
+-- is counted in the current cycle without that note, the result is false, so that the caller writes the notes.
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
   if not counted_cycle then
@@ -65,22 +56,19 @@ local function count_arrival(object, participant)
   -- Remember the attempt, also if its work counts already.
   participants.note(object, participant, is_new)
   if participant.attempt ~= '' then
-    -- The controller of any release looks in `cycles` to see whether a pod has arrived.
-    call('ZADD', object.cycles, object.state.cycle, participant.uid)
+    call('ZADD', object.cycles, object.state.cycle, participant.uid) -- for `was_reported_before`
   end
   if participant.pod then
     notes.put(object, 'present', participant.id, participant.pod) -- for barrier_withdraw
   end
 
   if not is_new then
-    if participant.ended == 'rename' then
-      rename_arrival(object, participant)
-    end
     change(object, 'repeats', text(number(object, 'repeats') + 1)) -- only for the status
     return ALREADY
   end
   local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken
   add_arrival(object, arrival_id, coming.display_name(object, participant.id, participant.name))
+  attempts.note_row(object, arrival_id, participant)
   return ARRIVED
 end
 
@@ -110,18 +98,18 @@ end
 operation('barrier_arrive', GROWS, function()
   local request, arrival_id = unpack(ARGV, 1, 2)
   local participant = participants.read(arrival_id, 3) -- its other fields begin at ARGV[3]
+  local first_reply = stored_reply(request)
+  if first_reply then -- the call is a retry
+    first_reply[#first_reply + 1] = '' -- the reason, which only a failed arrival has
+    return first_reply
+  end
   local object = load_latch(BARRIER, MAKES)
   fail_if_overdue(object)
   if not object.epoch then -- the barrier does not exist
     return {ABSENT, -1, '', '0', 0, 0, 0, '', ''}
   end
-  local reply = stored_reply(object, request)
-  local reason = ''
-  if not reply then -- the call is no retry
-    reply = arrive(object, request, participant)
-    reason = object.state.reason or ''
-  end
+  local reply = arrive(object, request, participant)
   save_and_announce(object)
-  reply[#reply + 1] = reason
+  reply[#reply + 1] = object.state.reason or ''
   return reply
 end)

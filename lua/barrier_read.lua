@@ -7,7 +7,7 @@
 --@import barrier: BARRIER, arrival_count, fail_if_overdue
 --@import latch: save_and_announce
 --@import latch_lifecycle: load_latch
---@import snapshot: named_rows, snapshot
+--@import snapshot: named_rows, repeat_rows, snapshot
 
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
@@ -21,6 +21,7 @@ operation('barrier_read', FREES, function()
   -- `snapshot` adds the hash, the waiters and the expected participants to these fields.
   return snapshot(object, BARRIER, waiters_limit, {
     arrived = arrival_count(object),
-    arrivals = named_rows(object, object.arrivals, arrivals_limit), -- each with its id, time and name
+    arrivals = named_rows(object, object.arrivals, arrivals_limit),
+    repeated = repeat_rows(object, arrivals_limit),
   })
 end)

@@ -17,7 +17,7 @@
 --@import latch_lifecycle: load_latch
 --@import notes: notes
 --@import participants: participants
---@import retries: memory_key
+--@import retries: memory_key, remember
 
 -- A `participant` has these fields from the arguments:
 --   id        the id under which it has arrived
@@ -65,6 +65,8 @@ operation('barrier_withdraw', FREES, function()
   local participant = participants.read(arrival_id, 2) -- its other fields begin at ARGV[2]
   local object = load_latch(BARRIER, USES)
   if not object.epoch then -- the barrier does not exist
+    -- Redis may have lost it, and barrier_import must not bring this arrival back.
+    remember(object, 'withdrawn/' .. participant.id, participant.pod or '')
     return {ABSENT, -1}
   end
   fail_if_overdue(object)

@@ -19,14 +19,14 @@ operation('gate_override', GROWS, function()
   if override ~= 'Open' and override ~= 'Closed' and override ~= '' then
     error('KONDUCTOR argument override must be Open, Closed or empty, got ' .. override)
   end
+  -- A retry gets the reply that `remember` has stored below.
+  local first_reply = stored_reply(request)
+  if first_reply then
+    return first_reply
+  end
   local object = load_latch(GATE, MAKES)
   if not object.epoch then -- the gate does not exist
     return {ABSENT, -1, '', ''}
-  end
-  -- A retry gets the reply that `remember` has stored below.
-  local first_reply = stored_reply(object, request)
-  if first_reply then
-    return first_reply
   end
   fail_if_overdue(object)
   local code = UNCHANGED

@@ -65,7 +65,8 @@ operation('keys_read', FREES, function()
   local is_first_of_latest = not of_busy and rank == 0 and #listed_keys > 0
   local newest_key = is_first_of_latest and call('HGET', parent, 'newest')
   -- `reach` is the longest TTL that a lease of a key has had, if that exceeds the spec's.
-  local longest_ttl = call('HGET', parent, 'reach') or call('HGET', parent, 'ttl') or '0'
+  local reach, ttl = unpack(call('HMGET', parent, 'reach', 'ttl'), 1, 2)
+  local longest_ttl = end_of(math.max(score_of(reach or '0') or 0, tonumber(ttl) or 0))
 
   local page = {keys_and_replies = {}, value_count = 0, next_change = -1}
   if newest_key then

@@ -12,14 +12,14 @@
 --@import latch: read_latch
 --@import listeners: drop_listeners
 --@import ownership: may_delete
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 
 operation('latch_delete', FREES, function()
   local request, owner = unpack(ARGV, 1, 2)
   local object = read_latch()
   local current_owner = object.state.owner
   -- A retry finds the owner that `remember` has stored below, and deletes nothing.
-  local remembered_owner = recall(object, request)
+  local remembered_owner = recall_reply(object, request)
   if remembered_owner then
     return {DELETED, -1, remembered_owner}
   end

@@ -23,7 +23,6 @@
 --@import journal: record
 --@import keys: MAKES, USES
 --@import latch: change, number, publish_progress, save_and_announce
---@import legacy: legacy
 --@import notes: notes
 --@import participants: participants
 --@import records: records
@@ -47,7 +46,7 @@ local function read_report()
     if participant.at then
       has_failure = true
       participant.at = tonumber(participant.at)
-      participant.lost = legacy.owed_text(participant.owed, participant.final == '1')
+      participant.lost = coming.lost_text(participant.owed, participant.final == '1')
       participant.description = participant.sentence .. '\n' .. participant.json
     end
   end

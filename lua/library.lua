@@ -17,23 +17,25 @@
 --   `next_change_ms`, the time until the next such change, or -1.
 -- - Users may write anything under the Redis keys of their namespace, and a long call stops all other clients. So loops
 --   and reads have limits: see lib/base.
--- - During an upgrade, the functions of *earlier releases* work on the same data, and ignore what they do not know.
+-- - Data in any earlier *format* must open: docs/redis.md numbers the formats. And during an upgrade, the functions of
+--   the previous release work on the same data.
 
 --@prelude lib/base
 --@prelude lib/operations
 
 --@include lib/records
---@include lib/legacy
 --@include lib/names
 --@include lib/saved_events
 --@include lib/journal
 --@include lib/retries
 --@include lib/key_lists
+--@include lib/lasting_keys
 --@include lib/keys
 --@include lib/listeners
 --@include lib/ownership
 --@include lib/restore
 --@include dirty_clean
+--@include marker_set
 
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
 --@include lib/plain
@@ -72,7 +74,9 @@
 --@include lib/shortcuts
 --@include permit_release
 --@include permit_renew
+--@include lib/binding
 --@include permit_bind
+--@include permit_retain
 --@include permit_reclaim
 --@include permit_hold
 --@include permit_hold_record
@@ -81,7 +85,11 @@
 --@include permit_read
 --@include awaited_read
 
+--@include lib/scripts
 --@include lib/holding
+--@include lib/acquire_arguments
+--@include lib/forecast
+--@include lib/acquire_replies
 --@include permit_acquire
 --@include permit_cancel
 --@include permit_heartbeat
@@ -89,12 +97,14 @@
 --@include permit_stay
 
 --@include lib/lost_leases
+--@include lib/placeholders
 --@include permit_define
 --@include permit_delete
 --@include permit_reset
 --@include permit_pause
 --@include permit_resume
 --@include permit_import
+--@include permit_placehold
 --@include permit_keep
 
 --@include lib/once
@@ -106,6 +116,7 @@
 --@include lib/latch
 --@include lib/latch_lifecycle
 --@include lib/notes
+--@include lib/attempts
 --@include lib/participants
 --@include lib/coming
 --@include lib/failing

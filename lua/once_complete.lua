@@ -15,7 +15,7 @@
 --@import listeners: end_waits
 --@import once: lease_to_run, stop_running
 --@import permits: lifecycle, object_for
---@import retries: memory_key, recall, remember
+--@import retries: recall_reply, remember
 
 -- Answers a caller of a Once that is done: ALREADY for the runner that has completed it, and DONE for any other caller,
 -- which is too late. The second result is the executor. An empty `token` matches any run of the holder.
@@ -47,11 +47,10 @@ local function complete(object, request, holder, token, result)
   return COMPLETED, holder
 end
 
--- Returns the code of the reply, and the executor. `recall` finds a retry of a request that has completed the Once.
-local function decide(object, request, holder, token, result)
-  local remembered_executor = recall(object, request)
+-- Returns the code of the reply, and the executor. `remembered_executor` is set for the retry of a completion.
+local function decide(object, remembered_executor)
+  local request, holder, token, result = unpack(ARGV, 1, 4)
   if remembered_executor then
-    call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
     return COMPLETED, remembered_executor
   elseif not object.epoch then
     return ABSENT, ''
@@ -62,11 +61,13 @@ local function decide(object, request, holder, token, result)
 end
 
 operation('once_complete', FREES, function()
-  local request, holder, token, result = unpack(ARGV, 1, 4)
+  local request = ARGV[1]
   local object = object_for(USES)
-  local code, executor = decide(object, request, holder, token, result)
+  local remembered_executor = recall_reply(object, request)
+  local code, executor = decide(object, remembered_executor)
   finish()
-  if code == COMPLETED then
+  -- A retry tells no waiter: the Once may have been reset since, and its waiters then wait for another run.
+  if code == COMPLETED and not remembered_executor then
     -- The message is 'open <epoch> <cycle> <count> <target> <executor>', as for a barrier with one arrival.
     broadcast(object, 'open ' .. object.epoch .. ' 1 1 1 ' .. executor)
   end

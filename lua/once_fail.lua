@@ -12,11 +12,11 @@
 --@import keys: USES
 --@import once: lease_to_run, stop_running
 --@import permits: object_for
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 
--- Ends the run as failed if the caller has the lease, and returns the code of the reply. `recall` finds a retry.
+-- Ends the run as failed if the caller has the lease, and returns the code of the reply. `recall_reply` finds a retry.
 local function decide(object, request, holder, token, reason)
-  if recall(object, request) then
+  if recall_reply(object, request) then
     return FAILED
   elseif not object.epoch then -- only an object that exists has an epoch
     return ABSENT

@@ -11,6 +11,7 @@
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
+--@import binding: binding
 --@import finish: finish
 --@import leases: moment_after, set_expiry
 --@import membership: membership
@@ -30,23 +31,6 @@ local function own_lease(object, request)
     return nil
   end
   return lease
-end
-
--- Lets a member hold a lease without an end. Notes `grace` for the controller, and the ID of the `installation` of
--- Konductor whose controller is to release the lease.
-local function bind(lease, member, grace, installation)
-  local object = lease.object
-  if lease.only_member == member then
-    set_expiry(object, lease.holder, math.huge)
-    membership.set(lease, 'ttl', '0')
-  else
-    membership.renew(lease, member, math.huge)
-  end
-  membership.set(lease, 'grace', text(grace))
-  membership.set(lease, 'installation', installation)
-  -- After data loss, all keys of a keyed object wait for as long as the longest lease of any key could last, which
-  -- `span` reports. They must not wait for this one to expire.
-  object.span = nil
 end
 
 operation('permit_bind', FREES, function()
@@ -71,7 +55,10 @@ operation('permit_bind', FREES, function()
       -- A rate limit is never bound. The grant counts from now, and ends when it has left the window.
       set_expiry(object, lease.holder, moment_after(object.window))
     else
-      bind(lease, member, grace, installation)
+      if lease.only_member == member then
+        membership.set(lease, 'ttl', '0') -- so that a restore after data loss gives it no expiry either
+      end
+      binding.bind(lease, member, grace, installation)
     end
     if lease.claimed then
       confirm(object, lease.holder, lease.request)

@@ -16,6 +16,7 @@
 --@import journal: record
 --@import key_lists: key_lists
 --@import keys: keys
+--@import lasting_keys: lasting_keys
 --@import lost_leases: lost_leases
 --@import names: index_key
 --@import ownership: is_foreign, is_successor
@@ -56,6 +57,10 @@ end
 -- Stores the spec and the owner, and adds `event` to the history.
 local function write(object, owner, spec, event)
   keys.adapt(object, spec) -- each key will copy a keyed spec at its next use; any other spec ends all keys
+  if spec.keyttl then
+    keys.note_former_ttl(object, tonumber(spec.ttl))
+    lasting_keys.follow_spec(object, spec)
+  end
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
@@ -81,6 +86,9 @@ local function create(object, owner, spec, event)
     -- There are more leases than one call may end. The client calls again.
     return UNFINISHED, owner
   end
+  if not former then
+    keys.wake_waiters(object) -- of a replaced object's keys, which the new epoch forgets
+  end
   local follows_deleted_resource = former and not object.epoch
   if follows_deleted_resource and spec.keyttl then
     key_lists.keep_paused(object) -- paused keys would otherwise expire a minute after the deletion
@@ -101,15 +109,15 @@ local function define(object, owner, spec)
   if is_successor(present_owner, owner) then -- a custom resource with the same name, and another uid
     return create(object, owner, spec, 'replaced')
   end
-  local has_same_spec = not differs(object, spec)
-  if has_same_spec and present_owner == owner then
-    return UNCHANGED, owner
-  end
   if is_foreign(present_owner, owner) then -- koncli or the library, at the object of a custom resource
-    if has_same_spec then
+    spec.defaultkeyttl = object.features.defaultkeyttl -- the same keyTTL agrees, whichever of the two has written it
+    if not differs(object, spec) then
       return UNCHANGED, owner
     end
     return OWNED, present_owner
+  end
+  if present_owner == owner and not differs(object, spec) then
+    return UNCHANGED, owner
   end
   if changes_kind(object, spec) then
     return FIXED, object.keyed and 'keyed' or ''
@@ -134,7 +142,8 @@ operation('permit_define', GROWS, function()
   -- `finish` has served only this object's queue. Other waiters, such as those of its keys, must ask again.
   if code == CREATED then
     keys.announce_creation(object)
-  elseif code == UPDATED then
+  end
+  if code == CREATED or code == UPDATED then
     keys.wake_waiters(object)
   end
   return {code, until_moment(next_moment(object)), object.epoch, owner}

@@ -11,6 +11,7 @@
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- An object exists while it has an `epoch`.
 
+--@import conflicts: conflicts
 --@import enqueue: await_creation
 --@import finish: WATCHERS, finish, look_again, note_look
 --@import guests: is_uninvited
@@ -127,9 +128,13 @@ local function keep_alive(request)
   elseif is_uninvited(request.holder) then
     return LOST, request.since, NOT_DUE -- the objects are no longer shared with its namespace
   end
-  if #request.items > 1 then
-    for _, item in ipairs(request.items) do
-      key_lists.want(object_named(item.id), request.id) -- also keeps the keys in whose queues it does not stand
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if #request.items > 1 then
+      key_lists.want(object, request.id) -- also keeps the keys in whose queues it does not stand
+    end
+    if object.conflict and object.epoch then
+      conflicts.keep_entrant(object, request) -- the list has a TTL, and a pod may wait for longer
     end
   end
   return QUEUED, request.since, due_in

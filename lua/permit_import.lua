@@ -1,6 +1,6 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
 -- completion. No key and no slot is granted during `delay`. The `members` of a holder are names, one on each line.
--- The lists are `holders`, `bound`, `holds` and `competitors`.
+-- The lists are `holders`, `bound`, `placeholders`, `holds` and `competitors`.
 -- KEY: object
 -- ARGV: owner labels within delay (field value)* + state (field value)* (+ list (field value)*)*
 -- REPLY: code next_change_ms
@@ -18,11 +18,13 @@
 --@import hold_records: hold_records
 --@import journal: record, set
 --@import keys: keys
+--@import lasting_keys: lasting_keys
 --@import lost_leases: lost_leases
 --@import pauses: pauses
 --@import permits: in_use, lifecycle, object_for
+--@import placeholders: placeholders
 --@import records: records
---@import restore: read_lost, restore
+--@import restore: is_lost, read_lost, restore
 --@import slots: slots
 
 -- Writes the spec and the state of a lost object, with its former epoch. `lost` has the arguments: the tables `spec`
@@ -34,6 +36,9 @@ local function restore_hash(object, lost)
   object.epoch = state.epoch
   keys.list_restored(object, lost.spec, lost.within) -- in the namespace's index, or among the keys of its object
   lifecycle.write_spec(object, lost.spec)
+  if lost.spec.keyttl and not object.parent then
+    lasting_keys.follow_spec(object, lost.spec) -- its keys were restored before it, with TTLs
+  end
   pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
   state.paused = nil
   if state.done then -- a Once that was completed
@@ -107,6 +112,7 @@ local function revive(object, lost)
   restore_holds(object, lost.lists.holds or {})
   restore_competitors(object, lost.lists.competitors or {})
   lost_leases.bring_back_bound(object, lost.lists.bound)
+  placeholders.add_missing(object, lost.lists.placeholders) -- for running pods that have no lease by now
   set(object, 'token', text(object.token))
   record(object, 'restored', '', '', text(in_use(object)), text(lease_count) .. ' leases, for ' .. lost.spec.owner)
 end
@@ -115,9 +121,11 @@ operation('permit_import', GROWS, function()
   local lost = read_lost()
   lost_leases.check(lost.lists.holders)
   lost_leases.check(lost.lists.bound)
+  placeholders.check(lost.lists.placeholders)
   local object = object_for()
   -- Leases of the lost object may be left. If there are more than one call may end, the client calls again.
-  if not object.epoch and not lifecycle.drop_leases(object) then
+  -- Those of a deleted object stay, for a custom resource that replaces it.
+  if is_lost(object, lost) and not lifecycle.drop_leases(object) then
     return {UNFINISHED, 0}
   end
   -- Calls `revive` only if the object is still missing and its epoch was not ended since, and `finish` in any case.

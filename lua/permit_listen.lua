@@ -19,8 +19,7 @@ local NO_SUCH_KEY = -2 -- as a result of PTTL
 local function note_listener(request_id, listener)
   local key = request_key(request_id)
   if call('HGET', key, 'holder') then
-    -- Earlier releases know no listeners. Without `slow`, they would skip a living waiter for an unread message.
-    call('HSET', key, 'listener', listener, 'slow', '1')
+    call('HSET', key, 'listener', listener)
   end
 end
 

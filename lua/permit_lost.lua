@@ -7,16 +7,18 @@
 --@import finish: finish
 --@import journal: record
 --@import permits: object_of_key
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 
 operation('permit_lost', GROWS, function()
   local request_id, holder, token, detail = unpack(ARGV, 1, 4)
   local object = object_of_key() -- the object that KEY names; without an `epoch`, it does not exist
-  -- `recall` finds what `remember` has stored if the call is a retry.
-  if object.epoch and not recall(object, request_id) then
-    remember(object, request_id, LOST)
+  -- `recall_reply` finds what `remember` has stored if the call is a retry.
+  local code = recall_reply(object, request_id)
+  if object.epoch and not code then
+    code = LOST
+    remember(object, request_id, code)
     record(object, 'lost', holder, token, '', detail)
   end
   finish() -- grants free permits to waiters, and saves and announces what has changed
-  return {object.epoch and LOST or ABSENT, -1}
+  return {code or ABSENT, -1}
 end)

@@ -15,7 +15,7 @@
 --@import names: id_of, split_id
 --@import pauses: pauses
 --@import permits: object_for
---@import retries: recall, remember
+--@import retries: recall_request, remember
 --@import slot_pauses: slot_pauses
 --@import slots: slots
 
@@ -35,15 +35,20 @@ operation('permit_pause', GROWS, function()
   local ends = moment_after(whole(2, 'ms', 0))
   -- With MAKES, a pause creates a missing key. Without it, the call may name a keyed object as a whole.
   local names_key = split_id(id_of(KEY)) ~= nil
-  local object = object_for(names_key and MAKES or nil)
+  local is_retry = recall_request(request_id)
+  local may_create_key = names_key and not is_retry
+  local object = object_for(may_create_key and MAKES or nil)
   local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
-  local code = PAUSED
-  if not object.epoch then
+  local code
+  if is_retry then
+    code = PAUSED
+  elseif not object.epoch then
     code = ABSENT
   elseif not slot_names then
     code = IMPOSSIBLE
-  elseif not recall(object, request_id) then -- which a retry finds
-    remember(object, request_id, PAUSED)
+  else
+    code = PAUSED
+    remember(object, request_id, code)
     pause(object, slot_names, ends, who, reason)
   end
   finish()

@@ -154,17 +154,6 @@ local function namespaces_of(object)
   return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
 end
 
--- Brings the stored sum of each namespace's permits up to date: functions of earlier releases change leases, but not
--- these sums. The end of the call stores them.
-local function refresh_shares(object)
-  local has_weights = object.extra > 0
-  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then -- the leases are few enough to count
-    shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
-  else
-    shares.all(object) -- counts only if the sums look outdated
-  end
-end
-
 -- Returns the fields of the reply for an object that exists. `waiters` and `holds` are tables that were read before.
 local function snapshot_of(object, holders_limit, waiters_limit, waiters, holds)
   local snapshot = {
@@ -188,7 +177,7 @@ operation('permit_read', FREES, function()
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
   if object.cap then
-    refresh_shares(object)
+    shares.all(object) -- counts the leases if the stored sums are outdated, so that `finish` stores new ones
   end
   finish()
   if not object.epoch then -- it does not exist

@@ -21,7 +21,7 @@
 --@import names: is_parked, request_key, wake_key
 --@import permits: conclude, object_for, return_lease
 --@import requests: forget_waiter
---@import retries: recall, remember
+--@import retries: recall, recall_reply, remember
 --@import shortcuts: release_shortcut
 
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
@@ -143,7 +143,7 @@ end
 
 -- Releases once for each request id, and returns the code of the reply.
 local function release(object, request_id, holder, token, member, scope)
-  local first_code = recall(object, request_id)
+  local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then

@@ -1,6 +1,7 @@
 -- Renews a live lease for a member, or without one for all: it ends `ttl` from now, unless another member's end is
 -- later. With its token, this also confirms a grant made to a waiter. A lease that `ends_with_pod` is also renewed
--- long after its `maxHold`: the controller stops that pod, whose grace period may have any length.
+-- long after its `maxHold`: the controller stops that pod, whose grace period may have any length. Such a lease also
+-- outlasts the minute after the deletion of its custom resource.
 -- `by_name` says that the call is not made for an acquire of the caller's own, as with `koncli mutex renew`.
 -- KEY: object
 -- ARGV: holder token ttl member? ends_with_pod? by_name?
@@ -23,11 +24,11 @@
 --@import max_hold: max_hold
 --@import member_lists: client_of
 --@import membership: membership
---@import permits: STARTED, conclude, object_for
+--@import permits: STARTED, conclude, lifecycle, object_for
 --@import requests: confirm
 
 -- Renews a lease that has only one member until `ends`, and confirms it if it is a grant to a waiter.
-local function renew_alone(lease, member, ttl, ends)
+local function renew_alone(lease, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
   if ttl ~= lease.ttl then
@@ -35,10 +36,6 @@ local function renew_alone(lease, member, ttl, ends)
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
-    if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
-      local client_part = string.match(member, '^%S* %S* (%S*)')
-      call('HSET', lease.key, 'client', client_part or '')
-    end
   end
   if lease.uid then
     -- A copy of the lease's hash outlasts its expiry, so that the pod can still renew after an outage.
@@ -82,7 +79,7 @@ local function extend(lease, token, ttl, member, by_name)
     membership.set(lease, 'byname', '1')
   end
   if is_alone then
-    renew_alone(lease, member, ttl, ends)
+    renew_alone(lease, ttl, ends)
   elseif member then
     -- This also brings back a member whose own end has passed: the token shows that the lease has lasted meanwhile.
     membership.renew(lease, member, ends)
@@ -113,6 +110,9 @@ local function renew(object, holder, token, ttl, member, ends_with_pod, by_name)
     ttl = lease.ttl
   end
   local ends = extend(lease, token, ttl, member, by_name)
+  if ends_with_pod then
+    lifecycle.keep_left_leases(object, ends) -- if its custom resource was deleted
+  end
   local reply = {RENEWED, -1, lease.token, until_moment(ends), lease.permits, lease.slots or nil}
   if lease.claimed then
     return reply, ends

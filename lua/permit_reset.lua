@@ -12,13 +12,13 @@
 --@import journal: broadcast, record
 --@import keys: keys
 --@import permits: lifecycle, object_for
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 
 operation('permit_reset', FREES, function()
   local request_id, detail = unpack(ARGV, 1, 2)
   local object = object_for()
   -- A retry finds the epoch that `remember` has stored below.
-  local epoch_in_first_reply = recall(object, request_id)
+  local epoch_in_first_reply = recall_reply(object, request_id)
   if epoch_in_first_reply then
     finish()
     return {RESET, until_moment(next_moment(object)), epoch_in_first_reply}

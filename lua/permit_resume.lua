@@ -13,7 +13,7 @@
 --@import keys: keys
 --@import pauses: pauses
 --@import permits: object_for
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 --@import slot_pauses: slot_pauses
 --@import slots: slots
 
@@ -32,12 +32,8 @@ local function end_pauses(object, slot_names, who)
   return had_pause
 end
 
--- Resumes the object, or the slots that the text `slot_list` names, unless the call is a retry. Returns the code.
+-- Resumes the object, or the slots that the text `slot_list` names. Returns the code, and remembers it for a retry.
 local function resume(object, request_id, who, slot_list)
-  local first_code = recall(object, request_id)
-  if first_code then
-    return first_code
-  end
   if not object.epoch then -- it does not exist
     -- A missing key of an existing keyed object has no pause to end. `inherited` is what was read of the parent.
     local has_keyed_parent = object.inherited and object.inherited.version
@@ -55,9 +51,10 @@ end
 operation('permit_resume', FREES, function()
   local request_id, who, slot_list = unpack(ARGV, 1, 3)
   local object = object_for()
-  local code = resume(object, request_id, who, slot_list)
+  local first_code = recall_reply(object, request_id) -- set if the call is a retry
+  local code = first_code or resume(object, request_id, who, slot_list)
   finish()
-  if code == RESUMED then
+  if code == RESUMED and not first_code then
     keys.wake_waiters(object) -- the keys of a keyed object have queues of their own, which `finish` has not served
   end
   local own_pause, parents_pause = pauses.both(object)

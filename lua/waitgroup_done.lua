@@ -12,6 +12,7 @@
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 -- With USES, naming a missing copy of a keyed object, such as `<name>/monday`, does not create it.
 
+--@import attempts: attempts
 --@import coming: coming
 --@import journal: record
 --@import keys: USES
@@ -79,6 +80,7 @@ local function finish_named(object, participant)
   local row = participants.unused_row(object.finished, participant.uid) -- the uid, made unique if it is taken
   call('ZADD', object.finished, text(NOW), row)
   store_name(object, participant.uid, participant.name)
+  attempts.note_row(object, row, participant)
   return 1
 end
 
@@ -96,7 +98,7 @@ local function finish_members(object, participant, count)
   end
   if finished_count == 0 then
     if is_named and participant.attempt ~= '' then
-      -- The score 0 lists the attempt without counting it, so that no release of Konductor counts it later.
+      -- The score 0 lists the attempt without counting it, so that it does not count in a later round.
       call('ZADD', object.finished, 'NX', 0, participant.uid)
     end
     count_repeat(object)

@@ -7,7 +7,7 @@
 -- A *member* is a task that the wait group counts.
 
 --@import latch_lifecycle: load_latch
---@import snapshot: named_rows, snapshot
+--@import snapshot: named_rows, repeat_rows, snapshot
 --@import waitgroup: WAITGROUP, counter
 
 operation('waitgroup_read', FREES, function()
@@ -20,12 +20,13 @@ operation('waitgroup_read', FREES, function()
   -- A Job that has only repeated finished work, or whose work is being done again, is in `finished` with the score 0.
   -- Those come first, and are left out.
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
-  -- `snapshot` adds the hash, the waiters and the expected participants. `named_rows` lists ids, times and names.
+  -- `snapshot` adds the hash, the waiters and the expected participants.
   return snapshot(object, WAITGROUP, waiters_limit, {
     counter = counter(object),
     members = named_rows(object, object.members, members_limit),
     memberstotal = call('ZCARD', object.members),
     finished = named_rows(object, object.finished, members_limit, uncounted),
     finishedtotal = call('ZCARD', object.finished) - uncounted,
+    repeated = repeat_rows(object, members_limit),
   })
 end)

@@ -288,6 +288,12 @@ def clock(any_server: Server, monkeypatch: pytest.MonkeyPatch) -> Iterator[Stepp
 
 
 @pytest.fixture
+def no_renewals(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let no thread renew a lease, for tests that move the clock of Redis themselves."""
+    monkeypatch.setattr("konductor_core.handles.lease._Renewal.start", lambda _: None)
+
+
+@pytest.fixture
 def no_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (durations, latches):
         monkeypatch.setattr(module, "HEARTBEAT", durations.HOUR)

@@ -10,7 +10,7 @@
     konductor_core/check/koncli_options.py    what `koncli check` must know to read a call of koncli
     …/_sync/       the drivers, the handles and the keeper's leases for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
-    tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
+    tests/releases/surface.txt    the entries of the public surface; see tools/surface/
 
 A generated file is never edited by hand. In the folders of `OWNED` there are no others. Of a few more files, only the
 project's version and address are written; see tools/stamps.py.
@@ -66,7 +66,7 @@ def generated(pages: dict[str, str]) -> dict[str, str]:
     from tools.reference.resources import json_schemas, resources_page
     from tools.surface import cluster, entries, library, outputs, programs
 
-    surface = entries.listed().union(*(each.entries() for each in (cluster, library, outputs, programs)))
+    surface = {entry for part in (cluster, library, outputs, programs) for entry in part.entries()}
     return {
         **example_files(pages),
         entries.FILE: entries.as_text(surface),

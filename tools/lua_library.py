@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core import models
 from konductor_core.models.base import Model, shape_of
-from konductor_core.models.storing import stored_fields
+from konductor_core.models.storing import DEFAULT_KEY_TTL, stored_fields
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 
@@ -133,7 +133,7 @@ def _fields() -> str:
         groups.setdefault(f"{mechanism}_state", []).append(status)
     lists, numbers = [], set()
     for group, members in groups.items():
-        names: set[str] = set()
+        names = {DEFAULT_KEY_TTL} if group.endswith("_spec") else set()
         for model in members:
             names.update(getattr(model, "_derived", ()))
             for name, stored in stored_fields(model).items():

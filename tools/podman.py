@@ -34,8 +34,7 @@ class Base:
     def of(cls, dockerfile: Path) -> Base:
         """Return the base that the Dockerfile of this or an earlier release needs."""
         defaults = dict(re.findall(r"^ARG (\w+)=(.*)$", dockerfile.read_text(encoding="utf-8"), re.MULTILINE))
-        # Up to 0.5.0 the Dockerfile names no release of Debian, and builds only on bookworm.
-        return cls(defaults["PYTHON"], defaults.get("DEBIAN", "bookworm"))
+        return cls(defaults["PYTHON"], defaults["DEBIAN"])
 
     @property
     def official(self) -> str:

@@ -6,8 +6,6 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-__all__ = ["EIGHTH", "FIFTH", "FIRST", "FOURTH", "NINTH", "SECOND", "SEVENTH", "SIXTH", "THIRD", "releases", "since"]
-
 ROOT: Final = Path(__file__).resolve().parent.parent
 
 # The releases without a tag, each with what its stored format has added.
@@ -20,11 +18,17 @@ SIXTH: Final = "c0dd69f"  # 0.4.0: WaitRecords and bound leases
 SEVENTH: Final = "ac4b9be"  # 0.5.0: partial WaitRecords, and selectors in them
 EIGHTH: Final = "dbce9f9"  # 0.6.0: outcomes and proofs
 NINTH: Final = "3cdd092"  # 0.7.0: the mark of a lease that was renewed by its holder's name
+TENTH: Final = "f7c94cb0"  # 0.8.0: more facts about each pod, for `koncli explain` and the web UI
 
 
 def releases() -> list[str]:
     """Return the commit or the tag of every release, the oldest first."""
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, *_tags()]
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, *_tags()]
+
+
+def previous() -> str:
+    """Return the latest release: the only one whose programs must work beside the present code."""
+    return releases()[-1]
 
 
 def since(release: str) -> list[str]:
@@ -34,11 +38,12 @@ def since(release: str) -> list[str]:
 
 
 def _tags() -> list[str]:
+    """Return the tags of earlier releases. A tag of HEAD is the present code."""
     if not (ROOT / ".git").exists():  # a source distribution has no history
         return []
-    command = ["git", "tag", "--merged", "HEAD", "--sort=version:refname", "v*"]
+    command = ["git", "tag", "--merged", "HEAD", "--no-contains", "HEAD", "--sort=version:refname", "v*"]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout.split()  # noqa: S603
 
 
 if __name__ == "__main__":
-    print(releases()[-1])
+    print(previous())

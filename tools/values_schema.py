@@ -23,7 +23,6 @@ _TYPES: Final = {bool: "boolean", int: "integer", str: "string"}
 _PULL: Final = {"enum": ["Always", "IfNotPresent", "Never"]}
 _PORT: Final = {"type": "integer", "minimum": 1, "maximum": 65535}
 _TEXT: Final = {"type": "string"}
-_NAMESPACE: Final = {**_TEXT, "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}
 _DIGEST: Final = {"pattern": "^(sha256:[0-9a-f]{64})?$"}
 _LABELS: Final = {"type": "object", "properties": {}, "additionalProperties": _TEXT}
 _OBJECTS: Final = {"type": "array", "items": {"type": "object"}}
@@ -48,7 +47,7 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "metricsObjects": {"minimum": 0, "maximum": 100_000},
     "maxmemory": {**_OR_NUMBER, "pattern": "^[0-9]+([kmg]b?)?$"},
     "metricsFrom": _OBJECTS,
-    "minReplicas": {"minimum": 0, "maximum": 100},
+    "minReplicas": {**_OR_NUMBER, "maximum": 100, "pattern": "^auto$"},
     "nodeSelector": _LABELS,
     "podAnnotations": _LABELS,
     "podLabels": _LABELS,
@@ -57,9 +56,8 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "pullSecrets": {"items": _TEXT},
     "webhook.sidecar.resources": {"minLength": 1},
     "webhook.sidecar.user": {"type": ["string", "integer"], "minimum": 1, "pattern": "^(none|[1-9][0-9]*)$"},
-    "webhook.connect": {"enum": ["all", "detected"]},
+    "webhook.connect": {"enum": ["auto", "all", "detected"]},
     "webhook.podVariables": {"items": {"enum": [*POD_VARIABLES]}},
-    "controller.scriptRights": {"type": ["string", "array"], "pattern": "^(keep|none|all)$", "items": _NAMESPACE},
     "controller.gateKinds": {"items": {**_TEXT, "pattern": GATE_KIND_PATTERN}},
     "controller.quotas.connections": _QUOTA,
     "controller.quotas.memory": _QUOTA,

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-cluster, test-upgrade, test-recipes, test-airflow-oldest, scenarios, test-all, test-histories, test-sweep, coverage, mutants]
+        target: [test-cluster, test-upgrade, test-recipes, test-airflow-oldest, scenarios, test-all, test-histories, test-lifecycles, test-sweep, coverage, mutants]
     steps:
       - uses: actions/checkout@v7.0.1
         with:

@@ -37,10 +37,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch]
-  # The run of a Job that was created by hand depends on the time zone of its CronJob.
+  # For konductor.io/wait-for, it remembers the Jobs that each run of a CronJob awaits.
   - apiGroups: [batch]
     resources: [cronjobs]
-    verbs: [get]
+    verbs: [get, list]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [get, list, watch]

@@ -24,6 +24,9 @@ spec:
 apiVersion: apps/v1
 kind: Deployment
 metadata:
+  annotations:
+    # While an installation has a lower number, `koncli doctor` lists what the new defaults affect.
+    chart.konductor.io/defaults: "2"
   name: konductor-controller
   namespace: konductor-system
   labels:
@@ -152,8 +155,6 @@ spec:
               value: "1000"
             - name: KONDUCTOR_TENANCY
               value: isolated
-            - name: KONDUCTOR_SCRIPT_RIGHTS
-              value: keep
             - name: KONDUCTOR_REDIS_MAXMEMORY
               value: 512mb
             - name: KONDUCTOR_MEMORY_QUOTA
@@ -162,8 +163,6 @@ spec:
               value: 25%
             - name: KONDUCTOR_OBJECT_QUOTA
               value: "5000"
-            - name: KONDUCTOR_MIN_REPLICAS
-              value: "0"
             - name: KONDUCTOR_REDIS_POLICY
               value: konductor-redis-clients
             - name: KONDUCTOR_REDIS_TLS

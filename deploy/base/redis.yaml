@@ -20,8 +20,8 @@ data:
     tls-auth-clients no
     dir /data
     appendonly yes
-    # What was acknowledged a second ago is on the volume; snapshots beside that would only cost.
-    appendfsync everysec
+    # A grant is on the volume before it is acknowledged, so the loss of the machine gives no lock a second holder.
+    appendfsync always
     save ""
     # Commands in place of a snapshot, which an earlier version of the server could not read after a rollback.
     aof-use-rdb-preamble no
@@ -64,7 +64,7 @@ data:
         ;;
     esac
   controller.acl: |
-    resetkeys resetchannels clearselectors -@all +blpop +client|setname +cluster|slots +fcall +get +hdel +hget +hgetall +hincrby +hlen +hmget +hset +incr +persist +pexpire +pexpireat +ping +pttl +publish +rpush +sadd +select +set +smembers +srem +subscribe +time +type +unlink +unsubscribe +wait +xadd +xrange +xrevrange +zadd +zcard +zcount +zrange +zrangebyscore +zrank +zrem +zremrangebyrank +zscore +acl|deluser +acl|getuser +acl|list +acl|save +acl|setuser +acl|users +client|kill +client|list +eval +info +memory|usage +scan +exists +function|delete +function|list +function|load +script|flush +psubscribe +punsubscribe +role +scard +config|get +config|set ~konductor:* &konductor:* &konductor:{*}:nudge
+    resetkeys resetchannels clearselectors -@all +blpop +client|setname +cluster|slots +fcall +get +hdel +hget +hgetall +hincrby +hlen +hmget +hset +incr +persist +pexpire +pexpireat +ping +pttl +publish +role +rpush +sadd +select +set +smembers +srem +subscribe +time +type +unlink +unsubscribe +wait +xadd +xrange +xrevrange +zadd +zcard +zcount +zrange +zrangebyscore +zrank +zrem +zremrangebyrank +zscore +acl|deluser +acl|getuser +acl|list +acl|save +acl|setuser +acl|users +client|kill +client|list +eval +info +memory|usage +scan +exists +function|delete +function|list +function|load +script|flush +psubscribe +punsubscribe +scard +config|get +config|set ~konductor:* &konductor:* &konductor:{*}:nudge
   functions.sh: |
     # Runs as Redis starts. A full Redis refuses new functions, and keeps those that are in its file.
     . /etc/redis/settings.sh
@@ -215,7 +215,7 @@ spec:
         app.kubernetes.io/component: redis
         app.kubernetes.io/part-of: konductor
       annotations:
-        checksum/config: 9304845c77126a2c210b7218694ab3a811b5920279bcce631b6ffd601b6ac628
+        checksum/config: 9694ae6e245b677d856f195517693ba696cb8d5b0a293c61258a89f06be6a90a
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
     spec:

@@ -26,9 +26,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [get]
-  # A Job made by hand repeats one of the other Jobs of its CronJob.
+  # A Job made by hand repeats one of the other Jobs of its CronJob. A Barrier without keys is refused if one CronJob
+  # arrives there and another waits.
   - apiGroups: [batch]
-    resources: [jobs]
+    resources: [jobs, cronjobs]
     verbs: [list]
   # The tombstone of a deleted pod has what the API server says of it.
   - apiGroups: [""]
@@ -220,7 +221,7 @@ spec:
             - name: KONDUCTOR_WAIT_MODE
               value: init
             - name: KONDUCTOR_CONNECT
-              value: all
+              value: auto
             - name: KONDUCTOR_POD_VARIABLES
               value: POD_NAME,POD_NAMESPACE,POD_UID,NODE_NAME
             - name: KONDUCTOR_REDIS_URL

@@ -43,9 +43,6 @@ controller:
   # isolated: each namespace has its own Redis user, confined to its keys. shared: all namespaces use the controller's
   # user, for a Redis that does not let it create users.
   tenancy: isolated
-  # Namespaces that may send Lua scripts, as koncli and the library of 0.1.0, build 1 do: keep, none, all, or a list of
-  # names. keep: those that may now, so none in a new installation. docs/upgrades-from-older-releases.md has the risk.
-  scriptRights: keep
   # Further kinds that gates may name, as PLURAL.GROUP: [certificates.cert-manager.io]. The controller gets read access to
   # them in all namespaces. Secrets are refused.
   gateKinds: []
@@ -58,9 +55,10 @@ controller:
     connections: 25%
     # Objects of Konductor. Those beyond this number are not created, and say so.
     objects: 5000
-  # Number of Redis replicas that must acknowledge a grant, a renewal or an arrival before it counts. With
-  # redis.replicas 3 it is at least 1.
-  minReplicas: 0
+  # Number of Redis replicas that must acknowledge a grant, a renewal or an arrival before it counts. With auto,
+  # clients wait for one replica if there is one, and go on if it is dead. With 0 they never wait. With redis.replicas 3
+  # it is at least 1.
+  minReplicas: auto
   # Requests and limits of its container.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -102,8 +100,9 @@ webhook:
   # before they are scheduled. docs/how-injection-works.md says which is better when.
   waitMode: init
   # Containers that get the connection to Redis in a pod that waits, acquires or arrives, and has no annotation
-  # konductor.io/connect: all, or detected, those whose image, command, arguments or variables name koncli or Konductor.
-  connect: all
+  # konductor.io/connect. detected: those whose image, command, arguments or variables name koncli or Konductor.
+  # all: every container. auto: all in namespaces with the label konductor.io/enabled=true, and detected in others.
+  connect: auto
   # Variables without the prefix KONDUCTOR_ that the containers of such a pod get, unless they set them in `env`. They
   # override the ENV of an image: leave out those that your images define.
   podVariables: [POD_NAME, POD_NAMESPACE, POD_UID, NODE_NAME]

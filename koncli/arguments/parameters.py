@@ -187,6 +187,14 @@ ttl_option = click.option(
     metavar="DURATION",
     help="The lease ends after this time unless it is renewed; by default the object's TTL. 0: until released.",
 )
+expiry_option = click.option(
+    "--ttl",
+    type=DURATION,
+    metavar="DURATION",
+    help="Let the lease expire after this time unless you renew it. 0: until released. Without it, the lease lasts "
+    "for as long as this pod, or outside pods the calling script.",
+)
+"""`--ttl` of the commands that exit while their lease lasts."""
 keys_option = click.option("--keys", is_flag=True, help="Show the keys of keyed objects, those used last first.")
 keying_options = combined(
     click.option("--keyed", is_flag=True, help="Give each key a state of its own, such as each night or customer."),
@@ -194,7 +202,8 @@ keying_options = combined(
         "--key-ttl",
         type=DURATION,
         metavar="DURATION",
-        help="Forget a key this long after its last use: 1h for semaphores, locks and leases; otherwise 168h.",
+        help="Forget a key this long after its last use. By default never for a finished once, or a mutex with "
+        "KeepNewest or Replace; else 1h for semaphores, locks and leases, and 168h for the rest.",
     ),
 )
 object_ttl_option = click.option(
@@ -235,7 +244,7 @@ run_holder_option = click.option(
     "--holder", type=HOLDER, metavar="TEXT", help="The holder; by default this pod or host and a random part."
 )
 acquire_options = combined(
-    ttl_option,
+    expiry_option,
     click.option("--wait", is_flag=True, help="Wait without a limit; without it and --timeout, try once (exit 4)."),
     timeout_option("Wait at most this long (exit 3); 0 tries once."),
     priority_option,

@@ -27,6 +27,7 @@ from konductor_core.pods.annotations import (
     TRUE,
     URL_KEY,
 )
+from konductor_core.settings.connection import ALLOW_EVICTION_KEY
 from konductor_core.settings.redis_url import parse_redis_url
 from konductor_core.values.installation import FOREIGN_REDIS, ID_NAMESPACE
 from konductor_core.values.kubeconfig import find_context
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 
     from koncli.flags import Flags
     from konductor_core.settings.config import Settings
+    from konductor_core.values.shapes import Json
 
 __all__ = ["Claim", "Cluster", "Deployment", "find_cluster"]
 
@@ -47,6 +49,8 @@ _KUBECTL_ERROR_PREFIXES: Final = (
     "The connection to the server",
 )
 """The beginnings of kubectl's own errors. Login programs print theirs before them."""
+_LIST_TIMEOUT_S: Final = 60
+"""How long the API server may take for one page of a list of the whole cluster."""
 _REDIS_PODS: Final = tuple(f"{REDIS_SERVICE}-{number}" for number in range(3))
 """The pods of the chart's Redis. With three of them, each has a Service of its name."""
 _REMEDIES: Final = (
@@ -91,6 +95,7 @@ class Deployment(NamedTuple):
     name: str
     ready: int
     wanted: int
+    metadata: Json
 
 
 class Claim(NamedTuple):
@@ -121,7 +126,7 @@ class Cluster:
         """What to suggest if Redis (the cluster's, or else the default one) cannot be reached."""
         self.shown_kubectl = f"kubectl{options}"
         """The beginning of a command for this cluster, in a message."""
-        self._system_namespace = SYSTEM_NAMESPACE
+        self.system_namespace = SYSTEM_NAMESPACE
         """The namespace in which the controller is expected."""
         self._is_named = is_named
         self._env = env
@@ -151,7 +156,7 @@ class Cluster:
                 self.remedy = f"is it running? see {self.shown_kubectl} -n {redis_namespace} get pods"
                 host, _port = hosts[0]
                 if host.startswith(REDIS_SERVICE):  # the chart's Redis, which runs beside the controller
-                    self._system_namespace = redis_namespace
+                    self.system_namespace = redis_namespace
         except KubectlError as error:
             raise self._failure(str(error), f"{self.shown_kubectl} -n {namespace} get {shown} -o yaml") from None
         return Located(connected, f"context {self.context}, namespace {namespace}")
@@ -172,14 +177,14 @@ class Cluster:
     def deployments(self) -> list[Deployment] | None:
         """Return the controller and the webhook, as far as they are installed; None if the user may not see that."""
         query = ("deployments", "--selector=app.kubernetes.io/name=konductor")
-        bodies = self.get(self._system_namespace, *query, "--all-namespaces").get("items")
+        bodies = self.get(self.system_namespace, *query, "--all-namespaces").get("items")
         if bodies is None:  # the user may not list all namespaces, but perhaps the installation's own
-            bodies = self.get(self._system_namespace, *query).get("items")
+            bodies = self.get(self.system_namespace, *query).get("items")
             if not bodies:  # unknown rather than "not installed": they may be in another namespace
                 return None
         return [
             Deployment(
-                meta["namespace"], meta["name"], body["status"].get("readyReplicas", 0), body["spec"]["replicas"]
+                meta["namespace"], meta["name"], body["status"].get("readyReplicas", 0), body["spec"]["replicas"], meta
             )
             for body in bodies
             if (meta := body["metadata"])
@@ -202,6 +207,22 @@ class Cluster:
             )
         except (KubectlError, ValueError):
             return {}
+
+    def get_all(self, *words: str) -> tuple[list[Json], str]:
+        """Return the objects of `kubectl get WORDS`, and kubectl's error if the list is incomplete, else "".
+
+        If only some of several kinds are forbidden, the objects of the others are returned.
+        """
+        command = ("kubectl", f"--context={self.context}", f"--request-timeout={_LIST_TIMEOUT_S}s", "get", "-o", "json")
+        try:
+            output, cause = output_of((*command, *words), self._env), ""
+        except KubectlError as error:
+            lines = [line for line in error.messages.splitlines() if line.startswith(_KUBECTL_ERROR_PREFIXES)]
+            output, cause = error.output, "; ".join(lines) or str(error).strip() or "kubectl has failed"
+        try:
+            return list(json.loads(output)["items"]), cause
+        except (ValueError, KeyError, TypeError):
+            return [], cause or "kubectl's answer is no list"
 
     def installation(self) -> str:
         """Return the ID of this cluster, which is the uid of `ID_NAMESPACE`; "" if the user may not read it."""
@@ -305,7 +326,9 @@ class Cluster:
         what = f"the Secret {CONNECTION_SECRET} of context {self.context}"
         try:
             url = parse_redis_url(content.get(URL_KEY, ""), f"{URL_KEY} in {what}").url
-            replicas = check_count(int(content.get(MIN_REPLICAS_KEY, "0")), f"{MIN_REPLICAS_KEY} in {what}", 0)
+            replicas = None
+            if MIN_REPLICAS_KEY in content:
+                replicas = check_count(int(content[MIN_REPLICAS_KEY]), f"{MIN_REPLICAS_KEY} in {what}", 0)
         except (InvalidInput, ValueError) as error:
             hint = "delete the Secret, and the controller creates it again"
             raise Unavailable(str(error), hint=hint) from None
@@ -320,7 +343,8 @@ class Cluster:
             redis_password_file=None,
             redis_ca=content.get(CA_KEY),
             redis_ca_file=None,
-            min_replicas=settings.min_replicas or replicas,
+            min_replicas=settings.min_replicas or (settings.min_replicas if replicas is None else replicas),
+            allow_eviction=settings.allow_eviction or content.get(ALLOW_EVICTION_KEY) == "true",
         )
 
     def _read_secret(self, namespace: str) -> dict[str, str] | None:

@@ -19,6 +19,8 @@ from koncli.arguments.usage import Command
 from koncli.output.failures import for_each
 from koncli.output.permits import grant_shown, release_shown
 from koncli.output.progress import Waiting
+from koncli.owners.ownership import Ownership
+from koncli.owners.ownership import renew as renew_lease
 from koncli.verbs.holders import acting, asking
 from koncli.verbs.permits import release as release_lease
 from konductor_core.errors import InvalidInput
@@ -76,17 +78,15 @@ def acquire(
     if len(wanted) < len(amounts):
         raise InvalidInput("an object is named twice: name each once, with the whole amount")
     refs = [app.ref(*leased_object(name)) for name in sorted(wanted)]
-    # `asking` chooses the holder's name. `as_pod` lets other processes of this pod or host end the leases.
+    ownership = Ownership(app, holder, options["ttl"])
+    limit = app.limit(timeout, wait=wait)
     with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as holder_arguments:
-        leases = (
-            app.client()
-            .as_pod()
-            .acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
-        )
+        leases = ownership.client().acquire_all(wanted, timeout=limit, **holder_arguments, **options)
+    owners = ownership.keep(leases, app.settings.namespace)
     results = []
     for lease in leases:
         ref = app.ref(*leased_object(lease.ref))
-        results.append((ref, grant_shown(ref, lease, "acquired")))
+        results.append((ref, grant_shown(ref, lease, "acquired", owners.get(lease.ref))))
     _show(app, results)
 
 
@@ -100,7 +100,7 @@ def renew(app: App, objects: tuple[tuple[Kind, str, str], ...], ttl: str | None,
 
     def renew_one(ref: ObjectRef) -> Shown:
         with acting(app, ref, holder) as holder_name:
-            lease = app.permits(ref).renew(holder=holder_name, ttl=ttl)
+            lease = renew_lease(app, ref, holder_name, None, ttl)
         return grant_shown(ref, lease, "renewed")
 
     _each(app, objects, renew_one)

@@ -10,21 +10,34 @@ from __future__ import annotations
 
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from koncli.arguments.usage import Command
-from koncli.doctor.findings import Finding, Verdict, bad, hidden, worst
-from konductor_core.errors import KonductorError, Unavailable
+from koncli.doctor.findings import Finding, Verdict, bad, doubtful, hidden, worst
+from konductor_core.errors import InvalidInput, KonductorError, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from koncli.app import App
+    from koncli.cluster.connection import Deployment
     from koncli.doctor.probe import Probe
+    from koncli.doctor.upgrade.report import UpgradeReport
 
 NOT_REACHED: Final = hidden("not checked: there is no connection", "repair the connection first")
+BEFORE_UPGRADE: Final = {
+    "functions": doubtful(
+        "the controller is of an earlier release, so Redis does not have the functions of this one yet",
+        "the upgrade loads them; until then, use this koncli only for doctor and check",
+    ),
+    "clients": hidden(
+        "not checked: that needs the functions of this release",
+        "see docs/upgrades.md#find-old-clients-and-pods",
+    ),
+}
+"""The findings that replace those about missing functions, which are no fault under an earlier controller."""
 EXIT_UNREACHABLE: Final = Unavailable.exit_code
 EXIT_FAILED: Final = 6
 COLORS: Final[dict[Verdict, str]] = {"ok": "green", "warn": "yellow", "fail": "red", "unknown": "yellow"}
@@ -40,7 +53,7 @@ ADMINISTRATOR_CHECKS: Final = frozenset({"memory", "persistence", "replicas", "c
 
 def _checks() -> dict[str, Callable[[Probe], Finding]]:
     """Return the checks of Redis by name, in the order in which they run."""
-    from koncli.doctor import clock, controller, durability, rights, server
+    from koncli.doctor import clients, clock, controller, durability, rights, server
 
     return {
         "connection": server.connection,
@@ -54,12 +67,16 @@ def _checks() -> dict[str, Callable[[Probe], Finding]]:
         "controller": controller.controller,
         "channel": rights.channel,
         "functions": rights.functions,
+        "clients": clients.clients,
     }
 
 
 @click.command("doctor", cls=Command, example="koncli doctor -n etl")
+@click.option(
+    "--upgrade", "lists_always", is_flag=True, help="List what the new defaults affect, even after the upgrade."
+)
 @click.pass_obj
-def doctor(app: App) -> None:
+def doctor(app: App, *, lists_always: bool) -> None:
     """Check Redis and the installation in the cluster, and print a remedy for each problem.
 
     Of Redis, doctor checks that it answers quickly (connection), its version (server), that its role fits the URL
@@ -69,9 +86,18 @@ def doctor(app: App) -> None:
     Of the Redis user, doctor checks the commands and keys that a namespace needs (rights), those that the controller
     needs (controller), that published messages arrive (channel), and that Konductor's functions run (functions).
 
+    Of the clients, doctor checks that none is older than the previous release, by their calls of the last 24 hours
+    (clients).
+
     Unless a URL names Redis, doctor also checks that the controller and the webhook are ready (install), and that the
     namespace has its connection Secret (namespace). If the chart's Redis is down, doctor looks for a claim that is not
     bound (volume) and for a pod that cannot start (pod). With a URL, install checks only that a controller leads.
+
+    In a cluster, doctor also warns of the CronJobs that can start on the work of an earlier run, because their selector
+    or their Barrier is the same in every run (cronjobs).
+
+    If the installation is of an earlier release, doctor lists the workloads, resources and settings of all namespaces
+    that the new defaults of this release affect (upgrade). It cannot see the code of your programs.
 
     Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
     The checks write only a key of their own, and remove it.
@@ -81,13 +107,14 @@ def doctor(app: App) -> None:
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
-    findings, reached = _examine_all(app)
+    findings, reached, deployments = _examine_all(app)
+    report = _examine_upgrade(app, findings, deployments, lists_always=lists_always)
+    if report is None:  # the report has these CronJobs too
+        _examine_cron_jobs(app, findings)
     verdict, summary = _conclusion(findings)
-    # JSON also has the check `functions` under its former name, for programs that look for that.
-    checks = findings | {"scripts": findings["functions"]}
     app.out.show(
-        lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in checks.items()]},
-        lambda: _text(app, findings, verdict, summary),
+        lambda: _document(findings, verdict, report),
+        lambda: _text(app, findings, verdict, summary, report),
         [verdict],
     )
     if verdict == "fail":
@@ -95,7 +122,21 @@ def doctor(app: App) -> None:
 
 
 def _conclusion(findings: dict[str, Finding]) -> tuple[Verdict, str]:
-    """Return the overall verdict and its sentence. What an installation hides on purpose does not count."""
+    """Return the overall verdict and its sentence."""
+    others = {name: finding for name, finding in findings.items() if name not in {"upgrade", "cronjobs"}}
+    verdict, summary = _health(others)
+    if "cronjobs" in findings and verdict != "fail":
+        return "warn", f"{summary}; some CronJobs can start early"
+    upgrade = findings.get("upgrade")
+    if upgrade is None or verdict == "fail":
+        return verdict, summary
+    if findings["functions"] is BEFORE_UPGRADE["functions"]:
+        return verdict, f"the installation is of an earlier release; {upgrade.message}"
+    return worst([Finding(verdict, summary), upgrade]), f"{summary}; {upgrade.message}"
+
+
+def _health(findings: dict[str, Finding]) -> tuple[Verdict, str]:
+    """Return the verdict on Redis and the installation, and its sentence. What is hidden on purpose does not count."""
     redis_findings = {name: finding for name, finding in findings.items() if name != "install"}
     verdict = worst(redis_findings.values())
     summary = SUMMARIES[verdict]
@@ -113,8 +154,11 @@ def _conclusion(findings: dict[str, Finding]) -> tuple[Verdict, str]:
     return verdict, "Konductor works in this namespace" if is_namespace_sound else summary
 
 
-def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
-    """Check Redis and the installation to which it belongs; return the findings, and whether Redis was reached."""
+def _examine_all(app: App) -> tuple[dict[str, Finding], bool, list[Deployment] | None]:
+    """Check Redis and the installation to which it belongs.
+
+    Return the findings, whether Redis was reached, and the installation's Deployments, or None if they were not read.
+    """
     from koncli.doctor.installation import installation, namespace, refused, why_redis_is_down
 
     findings, reached = _examine_redis(app)
@@ -124,7 +168,7 @@ def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
     if cluster is None or (reached and not cluster.has_redis):  # this Redis was not found through a cluster
         if "owner" in findings:  # else no controller uses this Redis
             findings["install"] = installation(None, None, vacancy)
-        return findings, reached
+        return findings, reached, None
     deployments = cluster.deployments()
     if cluster.lacks_secret:
         if deployments:
@@ -138,7 +182,47 @@ def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
     findings["install"] = installation(cluster, deployments, vacancy)
     if not reached:
         findings = {**why_redis_is_down(cluster), **findings}
-    return findings, reached
+    return findings, reached, deployments
+
+
+def _examine_upgrade(
+    app: App, findings: dict[str, Finding], deployments: list[Deployment] | None, *, lists_always: bool
+) -> UpgradeReport | None:
+    """If an upgrade lies ahead, or `lists_always`, add the check `upgrade` to `findings`, and return its list."""
+    cluster = app.cluster
+    if cluster is None:
+        if lists_always:
+            raise InvalidInput("--upgrade needs a cluster", hint="name one with --context, and name no Redis URL")
+        return None
+
+    from koncli.doctor.upgrade.inventory import read_inventory
+    from koncli.doctor.upgrade.report import UpgradeReport, has_former_defaults
+
+    is_earlier = has_former_defaults(deployments or ())
+    # A user who may not read the Deployments can still see that no controller has loaded this release's functions.
+    seems_earlier = deployments is None and cluster.has_redis and findings["functions"].lacks_functions
+    if not (is_earlier or seems_earlier or lists_always):
+        return None
+    if is_earlier:
+        findings |= {name: finding for name, finding in BEFORE_UPGRADE.items() if findings[name].lacks_functions}
+        # Without INFO, the only warning about replicas is that of the missing right to send ROLE.
+        if findings["memory"].verdict == "unknown" and findings["replicas"].verdict == "warn":
+            findings["replicas"] = hidden("this user may ask for neither INFO nor ROLE", "the upgrade allows it ROLE")
+    system_namespace = deployments[0].namespace if deployments else cluster.system_namespace
+    report = UpgradeReport.of(read_inventory(cluster, system_namespace, app.settings.namespace))
+    findings["upgrade"] = report.finding
+    return report
+
+
+def _examine_cron_jobs(app: App, findings: dict[str, Finding]) -> None:
+    """Add the check `cronjobs` to `findings` if Redis was found through a cluster in which CronJobs start early."""
+    if app.cluster is None or not app.cluster.has_redis:
+        return
+
+    from koncli.doctor.upgrade.cron_jobs import cron_jobs
+
+    if finding := cron_jobs(app.cluster, app.settings.namespace):
+        findings["cronjobs"] = finding
 
 
 def _leaderless_namespace(app: App) -> str:
@@ -180,7 +264,13 @@ def _examine_redis(app: App, namespace: str | None = None) -> tuple[dict[str, Fi
     return findings, reached
 
 
-def _document(name: str, finding: Finding) -> dict[str, str]:
+def _document(findings: dict[str, Finding], verdict: Verdict, report: UpgradeReport | None) -> dict[str, Any]:
+    """Return the whole result as it appears in JSON and YAML."""
+    document = {"verdict": verdict, "checks": [_check_document(name, finding) for name, finding in findings.items()]}
+    return {**document, "upgrade": report.document()} if report else document
+
+
+def _check_document(name: str, finding: Finding) -> dict[str, str]:
     """Return a finding as it appears in JSON and YAML."""
     document = {"name": name, "verdict": finding.verdict, "message": finding.message}
     return document | ({"remedy": finding.remedy} if finding.remedy else {})
@@ -200,8 +290,8 @@ def _hidden_on_purpose(findings: dict[str, Finding]) -> list[str]:
     return [name for name in unknown if name in ADMINISTRATOR_CHECKS or name == "install"]
 
 
-def _text(app: App, findings: dict[str, Finding], verdict: Verdict, summary: str) -> str:
-    """Return a line for each check with its remedy below, and the overall verdict."""
+def _text(app: App, findings: dict[str, Finding], verdict: Verdict, summary: str, report: UpgradeReport | None) -> str:
+    """Return a line for each check with its remedy below, what an upgrade affects, and the overall verdict."""
     unchecked = _hidden_on_purpose(findings)
     rows = {name: finding for name, finding in findings.items() if finding is not NOT_REACHED and name not in unchecked}
     if unchecked:
@@ -212,6 +302,8 @@ def _text(app: App, findings: dict[str, Finding], verdict: Verdict, summary: str
         lines.append(f"{painted_verdict}  {name:<11}  {finding.message}")
         if finding.remedy:
             lines.append(f"{'':22}→ {finding.remedy}")
+    if report:
+        lines += ["", report.text(), ""]
     skipped = sum(finding is NOT_REACHED for finding in findings.values())
     if skipped:
         summary += f"; {skipped} checks were skipped"

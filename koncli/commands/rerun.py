@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     cls=Command,
     example="koncli rerun --run 2026-12-14 --dry-run\nkoncli rerun job/extract-29954790\n"
     "koncli rerun barrier/tested/v42 --from-start\n"
+    "koncli rerun cronjob/report --run 2026-12-14 --from-start\n"
     "koncli rerun cronjob/extract --scheduled 2026-12-14T22:30:00Z",
 )
 @click.argument("subject", required=False, metavar="[job/NAME|cronjob/NAME|barrier/NAME/RUN]")
@@ -52,7 +53,8 @@ if TYPE_CHECKING:
 @click.option(
     "--from-start",
     is_flag=True,
-    help="Also repeat complete Jobs: those named, those of their holds, and those in between.",
+    help="Also repeat complete Jobs: those named, those of their holds, and those in between. "
+    "Missing Jobs that they await are created from their CronJobs.",
 )
 @click.option(
     "--force",
@@ -87,15 +89,20 @@ def rerun(
 
     barrier/NAME/RUN names a hold, which is started again even if its pods have no Jobs. A run does not continue after
     another holder has had the lock of its hold: repeat it with --from-start.
+
+    cronjob/NAME --run RUN --from-start backfills a run: it starts that CronJob's Jobs of the run, and all Jobs that
+    they await, whether those exist or not.
     """
     from koncli.rerun import replace
     from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.backfill import plan_with_missing
+    from koncli.rerun.plan import make_plan
     from koncli.rerun.preflight import Preflight
     from koncli.rerun.restarts import restart_holds
     from koncli.rerun.saved import SavedJobs
     from koncli.rerun.state import ClusterState
 
-    named = _parse_subject(app, subject, scheduled)
+    named = _parse_subject(app, subject, scheduled, from_start=from_start)
     if timeout_ms(timeout) == 0:
         raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
 
@@ -109,7 +116,12 @@ def rerun(
 
     # Plan.
     chosen = named.jobs(state, force=force, from_start=from_start)
-    plan = _plan_repair(state, chosen, all_indexes=all_indexes, from_start=from_start, force=force)
+    # A rerun that was interrupted with --from-start continues that way.
+    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
+        is_backfill = bool(named.run)
+        plan = plan_with_missing(state, chosen, is_backfill=is_backfill, force=force, ignore_deleted=ignore_deleted)
+    else:
+        plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
     _explain_left_jobs(plan, state, named, chosen)
     # `plan.left` has the Jobs that the plan does not start, each with the reason.
     not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
@@ -140,25 +152,13 @@ def rerun(
     missing = _missing_jobs(plan, state, named, not_rerunnable, ignore_deleted=ignore_deleted)
     _check_repaired(plan, missing, dry_run=dry_run)
     if not has_work:
-        message("nothing to do")
-
-
-def _plan_repair(
-    state: ClusterState, chosen: list[PipelineJob], *, all_indexes: bool, from_start: bool, force: bool
-) -> Plan:
-    """Return the plan for the chosen Jobs. A rerun that was interrupted with --from-start continues that way."""
-    from koncli.rerun.from_start import plan_from_start
-    from koncli.rerun.plan import make_plan
-
-    plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
-    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
-        return plan_from_start(state, chosen, plan, force=force)
-    return plan
+        hint = "" if chosen else state.backfill_hint()
+        message(f"nothing to do; {hint}" if hint else "nothing to do")
 
 
 def _explain_left_jobs(plan: Plan, state: ClusterState, named: _Subject, chosen: Sequence[PipelineJob]) -> None:
     """Give the reasons in `plan.left` for a named Job that is gone, and for the Jobs that cannot be started."""
-    names_job = named.name and not named.moment
+    names_job = named.name and not named.moment and not named.run
     if names_job and named.name not in state.jobs:
         plan.left.setdefault(named.name, "is gone" if chosen else "is gone, and its work has arrived")
     plan.left |= {job: reason for job, reason in state.not_rerunnable.items() if job in plan.left}
@@ -200,7 +200,7 @@ def _check_repaired(plan: Plan, missing: Sequence[str], *, dry_run: bool) -> Non
 
 
 class _Subject(NamedTuple):
-    """What the command line names: a Job, a CronJob with a time, or a hold. For a whole run, all fields are empty."""
+    """What the command line names: a Job, a CronJob with a time or run, or a hold. For a whole run, all are empty."""
 
     name: str = ""
     """The name of the Job or CronJob."""
@@ -208,11 +208,17 @@ class _Subject(NamedTuple):
     """For a CronJob, the time of `--scheduled`."""
     barrier: ObjectRef | None = None
     """The barrier that ends the hold."""
+    run: str = ""
+    """For a CronJob, the run to backfill."""
 
     def jobs(self, state: ClusterState, *, force: bool, from_start: bool) -> list[PipelineJob]:
         """Return the chosen Jobs."""
+        from koncli.rerun.awaited import jobs_of_run
+
         if self.barrier:
             return state.of_hold(self.barrier)
+        if self.run:
+            return state.with_interrupted(jobs_of_run(state, state.cron_job(self.name), self.run))
         if self.moment:
             return state.of_cron_job(self.name, self.moment, force=force)
         is_gone = bool(self.name) and self.name not in state.jobs
@@ -238,11 +244,16 @@ def _unrepaired_message(plan: Plan, jobs: Sequence[str]) -> str:
     return "the run is not repaired yet: " + "; ".join(f"job/{job} {plan.left[job]}" for job in jobs)
 
 
-def _parse_subject(app: App, subject: str | None, scheduled: str | None) -> _Subject:
-    """Return what the command's argument and `--scheduled` name. Raises `InvalidInput`."""
+def _parse_subject(app: App, subject: str | None, scheduled: str | None, *, from_start: bool) -> _Subject:
+    """Return what the command's argument, `--run` and `--scheduled` name. Raises `InvalidInput`."""
     kind, _, name = (subject or "").rpartition("/")
     kind = kind.lower().removesuffix(".batch").removesuffix("s")
-    # Only the flag --run conflicts with an argument. A run from the environment does not.
+    # Only the flag --run goes with an argument, or conflicts with it. A run from the environment does not.
+    if kind in {"cronjob", "cj"} and app.flags.run:
+        if scheduled is not None or not from_start:
+            hint = "add --from-start to start all Jobs of the run up to this CronJob; for one Job, use only --scheduled"
+            raise InvalidInput("cronjob/NAME with --run needs --from-start, and no --scheduled", hint=hint)
+        return _Subject(check_name(name), run=app.flags.run)
     names_both = subject and app.flags.run
     names_neither = not subject and not app.settings.run
     if names_both or names_neither:
@@ -255,7 +266,8 @@ def _parse_subject(app: App, subject: str | None, scheduled: str | None) -> _Sub
     if kind not in {"", "job", "cronjob", "cj"}:
         raise InvalidInput(f"{quoted(subject)} is no Job: write job/NAME, cronjob/NAME or barrier/NAME/RUN")
     if (kind in {"cronjob", "cj"}) != (scheduled is not None):
-        raise InvalidInput("cronjob/NAME and --scheduled go together", hint="give both, or name a Job or a run")
+        hint = "give both, or cronjob/NAME --run RUN --from-start, or name a Job or a run"
+        raise InvalidInput("cronjob/NAME and --scheduled go together", hint=hint)
     moment = None if scheduled is None else _parse_scheduled(scheduled)
     return _Subject(check_name(name) if subject else "", moment)
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
-from koncli.doctor.probe import ASK_AN_ADMINISTRATOR
-from konductor_core.drivers.eviction import eviction
+from koncli.doctor.probe import ASK_AN_ADMINISTRATOR, RefusedError
+from konductor_core.drivers.eviction import eviction, eviction_in
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
@@ -15,7 +16,7 @@ NEARLY_FULL: Final = 0.9
 """The share of `maxmemory` from which there is a warning."""
 _NO_INFO: Final = hidden("this user may not ask for INFO", f"{ASK_AN_ADMINISTRATOR}, or allow it: +info")
 _REPLICAS_REMEDY: Final = "add replicas, or lower KONDUCTOR_MIN_REPLICAS"
-_AOF_REMEDY: Final = "set appendonly yes and appendfsync everysec"
+_AOF_REMEDY: Final = "set appendonly yes and appendfsync always"
 
 
 def memory(probe: Probe) -> Finding:
@@ -28,8 +29,15 @@ def memory(probe: Probe) -> Finding:
     policy = info["maxmemory_policy"]
     usage = f"{used / limit:.0%} of maxmemory {_megabytes(limit)} used" if limit else "maxmemory 0, which is no limit"
     message = f"maxmemory-policy {policy}; {usage}"
-    if policy != "noeviction":
-        remedy = "set maxmemory-policy noeviction: any other may evict a lease or a barrier that is in use"
+    evictions = eviction_in(info)
+    if evictions and probe.settings.allow_eviction:
+        message += "; with KONDUCTOR_ALLOW_EVICTION, a lock can have two holders"
+        return doubtful(message, "set maxmemory-policy noeviction")
+    if evictions and evictions.evicted_keys:
+        message += f"; {evictions.evicted_keys:,} keys evicted, so no lock is granted"
+        return bad(message, "set maxmemory-policy noeviction once forgotten holders have stopped, and free some memory")
+    if evictions:
+        remedy = "set maxmemory-policy noeviction: any other may evict a lease, and then no lock is granted"
         # With maxmemory 0, Redis evicts nothing whatever its policy, so that is only a warning.
         return bad(message, remedy) if eviction(info) else doubtful(message, remedy)
     if limit and used >= limit:
@@ -66,7 +74,9 @@ def _check_aof(info: dict[str, str], fsync: str | None) -> Finding:
         return bad("the append-only file (AOF) cannot be written", "see the server's log and its disk")
     message = "AOF" + (f", appendfsync {fsync}" if fsync else "")
     if fsync == "no":
-        return doubtful(f"{message}: the system decides when it reaches the disk", "set appendfsync everysec")
+        return doubtful(f"{message}: the system decides when it reaches the disk", "set appendfsync always")
+    if fsync == "everysec":
+        return doubtful(f"{message}: a crash of the machine forgets the last second's grants", "set appendfsync always")
     return good(message)
 
 
@@ -75,19 +85,55 @@ def replicas(probe: Probe) -> Finding:
     wanted = probe.settings.min_replicas
     info = probe.info
     if info is None or "connected_slaves" not in info:
-        return _check_replicas_by_write(probe, wanted) if wanted else _NO_INFO
+        return _check_replicas_without_info(probe, wanted)
     # INFO has a line for each replica, such as "slave0:ip=10.0.0.7,port=6379,state=online,…".
     online_replicas = [
         value
         for name, value in info.items()
         if name.startswith("slave") and name[5:].isdigit() and "state=online" in value
     ]
-    message = f"{len(online_replicas)} online; KONDUCTOR_MIN_REPLICAS is {wanted}"
-    if len(online_replicas) < wanted:
+    message = f"{len(online_replicas)} online; KONDUCTOR_MIN_REPLICAS is {'not set' if wanted is None else wanted}"
+    if wanted and len(online_replicas) < wanted:
         return bad(f"{message}: nothing is granted", _REPLICAS_REMEDY)
+    if wanted is None and not online_replicas and _lacks_confirmation(probe):
+        message += ", and the Sentinels do not confirm this master: nothing is granted"
+        return bad(message, "bring back a replica, or a majority of the Sentinels in the URL")
     if probe.url.topology in {"sentinel", "cluster"} and not online_replicas:
         return doubtful(f"{message}: there is no replica to fail over to", "add a replica")
+    if online_replicas and wanted == 0:
+        return doubtful(f"{message}: a failover can give a lock two holders", "unset it")
+    if online_replicas and wanted is None:
+        if not _may_send(probe, "WAIT", 0, 1):
+            return doubtful(f"{message}; WAIT is forbidden, so a failover can give a lock two holders", "allow +wait")
+        return good(f"{message}, so each grant waits for one")
     return good(message)
+
+
+def _lacks_confirmation(probe: Probe) -> bool:
+    """Return whether there are Sentinels, and their answers keep a client from going on without a replica."""
+    pool = probe.server().pool
+    master = pool.master_identity.master
+    if pool.sentinels is None or master is None or pool.sentinels.know_no_replica(inf):
+        return False
+    return not pool.sentinels.confirm(master, inf)
+
+
+def _check_replicas_without_info(probe: Probe, wanted: int | None) -> Finding:
+    if wanted:
+        return _check_replicas_by_write(probe, wanted)
+    if wanted is None and probe.url.topology not in {"sentinel", "cluster"} and not _may_send(probe, "ROLE"):
+        message = "this user may ask for neither INFO nor ROLE, so its grants wait for no replica"
+        return doubtful(message, "if the server has replicas, allow +role")
+    return _NO_INFO
+
+
+def _may_send(probe: Probe, *words: str | int) -> bool:
+    """Return whether the server offers a command to this user."""
+    try:
+        probe.ask(*words)
+    except RefusedError as refused:
+        return not refused.forbidden
+    return True
 
 
 def _check_replicas_by_write(probe: Probe, wanted: int) -> Finding:

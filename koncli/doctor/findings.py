@@ -20,6 +20,8 @@ class Finding:
     verdict: Verdict
     message: str
     remedy: str = ""
+    lacks_functions: bool = False
+    """True if the only problem is that Redis does not have the functions of this release."""
 
 
 def good(message: str) -> Finding:

@@ -65,13 +65,13 @@ def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | No
     """
     if cluster is None:
         finding = hidden(
-            "the controller and the webhook were not checked: with a Redis URL, koncli contacts no cluster",
+            "the controller, the webhook and your workloads were not checked: with a Redis URL, koncli asks no cluster",
             "run koncli doctor without a URL, on a machine with a kubeconfig",
         )
     elif deployments is None:
         finding = hidden(
             "the controller and the webhook were not checked: this user cannot list their Deployments",
-            "ask an administrator of the cluster to run koncli doctor",
+            "ask an administrator of the cluster to run koncli doctor; before an upgrade, also run it with --upgrade",
         )
     else:
         finding = _missing(cluster, deployments) or _ready(deployments)

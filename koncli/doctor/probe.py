@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from redis.exceptions import NoPermissionError, RedisError, ResponseError
 
 from konductor_core.drivers.eviction import info_fields
-from konductor_core.drivers.failures import is_unsupported
+from konductor_core.drivers.failures import cannot_load, is_unsupported, lacks_functions
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage import keys
 
@@ -35,6 +35,8 @@ class RefusedError(Exception):
         """True if the command is denied to this user, or disabled on the server (`rename-command`)."""
         self.denied = isinstance(error, NoPermissionError)
         """True only if the command is denied to this user."""
+        self.lacks_functions = lacks_functions(error) or cannot_load(error)
+        """True if the server does not have the function that was called."""
 
 
 class Probe:

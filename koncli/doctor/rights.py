@@ -41,7 +41,7 @@ MESSAGE_TIMEOUT: Final = 2.0
 def rights(probe: Probe) -> Finding:
     """Try every command that Konductor needs."""
     placeholders = {"K": probe.key, "INDEX": keys.index(probe.namespace)}
-    tried = [*TRIED, "wait 0 1"] if probe.settings.min_replicas else TRIED
+    tried = [*TRIED, "wait 0 1"] if probe.settings.min_replicas else TRIED  # without a number, `replicas` tries WAIT
     errors_by_command: dict[str, str] = {}
     try:
         for words in tried:
@@ -81,7 +81,8 @@ def _denied(probe: Probe, errors_by_command: dict[str, str]) -> Finding:
 
 def _refused(refused: RefusedError) -> Finding:
     """Return the finding for an error that the server has answered."""
-    return bad(refused.failure.message, refused.failure.hint or "see the server's log")
+    remedy = refused.failure.hint or "see the server's log"
+    return Finding("fail", refused.failure.message, remedy, refused.lacks_functions)
 
 
 def channel(probe: Probe) -> Finding:

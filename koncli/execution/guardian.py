@@ -41,6 +41,7 @@ from contextlib import suppress
 
 from koncli.environment import restore_locale
 from koncli.execution import processes
+from koncli.renewer_name import is_renewer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -275,9 +276,15 @@ class Guardian:
                 "stopped": self.killed_stopped,
                 "lost": self.lost,
                 "replaced": self.replaced,
-                "left": len(self.command.below()) if self.command.has_children else 0,
+                "left": self._count_left_behind(),
             }
         )
+
+    def _count_left_behind(self) -> int:
+        """Return how many of the command's processes still run. A renewer does not count: it ends with its script."""
+        if not self.command.has_children:
+            return 0
+        return sum(not is_renewer(pid) for pid in self.command.below())
 
     # ---- koncli
 

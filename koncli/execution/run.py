@@ -19,7 +19,7 @@ from koncli.execution.supervisor import Supervisor
 from koncli.output.formats import message, print_error
 from koncli.output.progress import Waiting
 from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, Superseded
-from konductor_core.settings.exec_holders import ExecHolders
+from konductor_core.settings.exec_holders import MADE_UP_HOLDER, ExecHolders
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import to_ms, to_text
 from konductor_core.values.identity import Kind
@@ -165,13 +165,7 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
         "KONDUCTOR_NAMESPACE": app.settings.namespace,
         "KONDUCTOR_LEASE_TTL": to_text(leases.ttl_ms),
     }
-    outer = ExecHolders.read(app.env)  # the holder names that enclosing `koncli exec` calls have made up
-    is_made_up = given_holder is None or given_holder in outer.names
-    # Outside pods (`holder_is_shared`), limit the made-up name to the objects that this exec holds.
-    # In a pod, or under the user's KONDUCTOR_HOLDER, all processes are one holder. There the made-up name stays the
-    # default for all objects: without it, the commands of two execs would hold a lock together.
-    if is_made_up and app.settings.holder_is_shared:
-        variables |= outer.variables_with(app.settings.namespace, [lease.ref for lease in leases], leases[0].holder)
+    variables |= _made_up_holder_variables(app, leases, given_holder)
     if app.flags.redis_url is not None:
         variables["KONDUCTOR_REDIS_URL"] = app.flags.redis_url
     elif app.cluster and app.cluster.has_redis:
@@ -195,6 +189,21 @@ def variables_of(app: App, leases: Leases, given_holder: str | None) -> dict[str
         elif kind == Kind.RWMUTEX.key:
             values_by_suffix.setdefault("MODE", []).append(mode_of(lease.permits))
     return variables | {f"KONDUCTOR_LEASE_{suffix}": " ".join(values) for suffix, values in values_by_suffix.items()}
+
+
+def _made_up_holder_variables(app: App, leases: Leases, given_holder: str | None) -> dict[str, str]:
+    """Return the variables that say that koncli has made up the holder of the leases, or none if the user named it."""
+    outer = ExecHolders.read(app.env)  # the holder names that enclosing `koncli exec` calls have made up
+    if given_holder is not None and given_holder not in outer.names:
+        return {}
+    holder = leases[0].holder
+    # Outside pods (`holder_is_shared`), limit the made-up name to the objects that this exec holds.
+    # In a pod, or under the user's KONDUCTOR_HOLDER, all processes are one holder. There the made-up name stays the
+    # default for all objects: without it, the commands of two execs would hold a lock together.
+    if not app.settings.holder_is_shared:
+        return {MADE_UP_HOLDER: holder}
+    refs = [lease.ref for lease in leases]
+    return {MADE_UP_HOLDER: holder, **outer.variables_with(app.settings.namespace, refs, holder)}
 
 
 def _exit_as(app: App, ended: Ended, final: FinalCall, path: str) -> NoReturn:

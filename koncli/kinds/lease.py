@@ -26,7 +26,7 @@ add_create(lease, Kind.LEASE, example="koncli lease create scheduler-leader --tt
 @acquire_options
 @click.pass_obj
 def acquire(app: App, /, name: str, **options: Any) -> None:  # noqa: ANN401 - those of acquire_options
-    """Acquire the lease. If this holder already has it, its TTL is renewed and the token stays the same."""
+    """Acquire the lease. If the same script or a named holder repeats this, the lease and its token stay."""
     permit_verbs.acquire(app, app.target(Kind.LEASE, name), "acquired", permits=1, **options)
 
 

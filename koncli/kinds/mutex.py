@@ -31,7 +31,7 @@ add_lock(
     "lock",
     permits=1,
     example="koncli mutex lock schema-migration --timeout 10m",
-    text="Lock the mutex. If this holder already has it, its TTL is renewed and the token stays the same.",
+    text="Lock the mutex. If a script has locked it under the default holder, a second lock is refused (exit 4).",
 )
 add_renew(mutex, Kind.MUTEX, example="koncli mutex renew schema-migration --ttl 10m")
 add_release(

@@ -14,6 +14,7 @@ import click
 from koncli.arguments.parameters import (
     Checked,
     command_argument,
+    expiry_option,
     force_option,
     grace_option,
     holder_option,
@@ -27,6 +28,8 @@ from koncli.arguments.parameters import (
 )
 from koncli.output.permits import grant_shown
 from koncli.output.progress import Waiting
+from koncli.owners.ownership import Ownership
+from koncli.owners.renewers import notify_release
 from koncli.verbs.holders import acting, asking
 from koncli.verbs.kind_group import kind_group
 from koncli.verbs.permits import add_create, add_renew
@@ -73,9 +76,9 @@ def run(app: App, /, name: str, **options: Any) -> None:  # noqa: ANN401 - as ru
         _report_done(app, name, error)
 
 
-@once.command("begin", example="koncli once begin schema-migration --ttl 30m")
+@once.command("begin", example="koncli once begin schema-migration")
 @name_argument(Kind.ONCE)
-@ttl_option
+@expiry_option
 @timeout_option("Wait at most this long while another process runs it (exit 3); 0 tries once.")
 @click.option("--wait", is_flag=True, help="Wait without a limit while another process runs it; without it, try once.")
 @holder_option
@@ -85,16 +88,15 @@ def run(app: App, /, name: str, **options: Any) -> None:  # noqa: ANN401 - as ru
 def begin(app: App, /, name: str, *, wait: bool, timeout: str | None, holder: str | None, **options: Any) -> None:  # noqa: ANN401 - the arguments of the library
     """Acquire the lease to run it: exit 4 if it is done already, or if another process runs it.
 
-    End the run with complete or fail, as the same holder, before the lease ends. `run` does all of that.
+    End the run with complete or fail, as the same holder. `run` does all of that.
     """
     ref = app.target(Kind.ONCE, name)
+    ownership = Ownership(app, holder, options["ttl"])
+    handle = (ownership.client() if ownership.is_exclusive else app.client()).once(**app.named(ref))
     with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-        lease = (
-            app.client()
-            .once(**app.named(ref))
-            .begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
-        )
-    app.report(ref, *grant_shown(ref, lease, "began"))
+        lease = handle.begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
+    owners = ownership.keep([lease], ref.namespace)
+    app.report(ref, *grant_shown(ref, lease, "began", owners.get(lease.ref)))
 
 
 add_renew(once, Kind.ONCE, example="koncli once renew schema-migration --ttl 30m")
@@ -111,6 +113,7 @@ def complete(app: App, name: str, result: str, holder: str | None, token: int | 
     ref = app.target(Kind.ONCE, name)
     with acting(app, ref, holder) as holder_name:
         completion: Completed = app.client().once(**app.named(ref)).complete(holder_name, token, result=result)
+    notify_release(app, ref.namespace, ref.id, holder_name)
     repeat_remark = "" if completion.counted else " (recorded before)"
     fields: dict[str, object] = {"phase": "Done", "executor": completion.executor, "counted": completion.counted}
     app.report(ref, f"{ref.id} is done by {completion.executor}{repeat_remark}", fields)
@@ -127,6 +130,7 @@ def fail(app: App, name: str, reason: str, holder: str | None, token: int | None
     ref = app.target(Kind.ONCE, name)
     with acting(app, ref, holder) as holder_name:
         app.client().once(**app.named(ref)).fail(holder_name, token, reason=reason)
+    notify_release(app, ref.namespace, ref.id, holder_name)
     app.report(ref, f"{holder_name} failed to do {ref.id}", {"phase": "Pending", "failedBy": holder_name})
 
 

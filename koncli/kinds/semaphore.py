@@ -118,7 +118,7 @@ def create(
 @acquire_options
 @click.pass_obj
 def acquire(app: App, /, name: str, **options: Any) -> None:  # noqa: ANN401 - permits, and those of acquire_options
-    """Acquire permits. If this holder already has them, their TTL is renewed and the token stays the same."""
+    """Acquire permits. If a script has some under the default holder, a second acquire is refused (exit 4)."""
     permit_verbs.acquire(app, app.target(Kind.SEMAPHORE, name), "acquired", **options)
 
 

@@ -27,6 +27,7 @@ from koncli.local.control.gates import GateLoop
 from koncli.local.control.guests import GuestLists
 from koncli.local.control.holds import HoldLoop
 from koncli.local.control.objects import RunObjects
+from koncli.local.control.pulse import PulseLoop
 from koncli.local.display.standstill import Standstill
 from koncli.local.display.view import UNREAD, Outcome, completed, failed, interrupted, timed_out
 from koncli.local.embedded import EmbeddedServer
@@ -40,6 +41,7 @@ from konductor_core.errors import Unavailable
 from konductor_core.pods.annotations import URL_KEY
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.process import LOCAL_RUN
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -119,8 +121,11 @@ class Runner:
                 stack.callback(self.say, f"kept: {folder} (the claims are in {folder / 'claims'})")
             hosts = await self._check_hosts(folder)
             settings, connection = await self._connect(stack, folder, hosts[self.options.namespace].mode)
+            served = f"{','.join(self.documents.used_namespaces)} {settings.redis.display}"
             hosts = {
-                name: dataclasses.replace(host, connection=connection | {"KONDUCTOR_NAMESPACE": name})
+                name: dataclasses.replace(
+                    host, connection=connection, run_variables={LOCAL_RUN: served, "KONDUCTOR_NAMESPACE": name}
+                )
                 for name, host in hosts.items()
             }
             if self.options.ui:
@@ -238,7 +243,10 @@ class Runner:
         # `HoldLoop` renews the locks of `hold-until`, and deletes the pods that an object asks to stop. On an external
         # Redis it always looks for such requests, because there may be further objects, whose specs are not known here.
         holds = HoldLoop(k, cluster, self.say, may_stop=_may_stop_holders(objects) or is_external)
-        background = [asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run())]
+        pulse = PulseLoop(k, cluster)
+        background = [
+            asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run(), pulse.run())
+        ]
 
         # Run the pods, and then stop those that are left.
         try:
@@ -257,6 +265,7 @@ class Runner:
             with contextlib.suppress(Unavailable):  # without Redis, the `hold-until` locks expire by their TTL
                 await holds.tend(is_over=True)
             if self._outcome is None:
+                await pulse.end()
                 await asyncio.to_thread(objects.refresh)
         except BaseException:
             await cluster.kill()

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.legacy import is_by_resource
 
 if TYPE_CHECKING:
     from konductor_core.models import Event
@@ -37,9 +36,14 @@ def detail_of(event: Event) -> str:
     """Return an event's detail in a form for people, to whom the UID of a custom resource would mean nothing."""
     if event.type == "overdue":  # held for longer than `maxHold`; the detail is that limit
         return f"maxHold={event.detail}ms"
-    if is_by_resource(event.detail):
+    if _is_by_resource(event.detail):
         return "by its custom resource"
     return event.detail or ""
+
+
+def _is_by_resource(detail: str | None) -> bool:
+    """Return whether the stored detail of an event names a custom resource as the actor."""
+    return (detail or "").startswith("by cr/")
 
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:

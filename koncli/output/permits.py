@@ -5,7 +5,7 @@ A *lease* is what a holder gets. Under a rate limit, it is only a *start*, which
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.errors import LeaseLost, NotHolder
 from konductor_core.values.amounts import mode_of
@@ -20,11 +20,20 @@ if TYPE_CHECKING:
     """A line of text, and fields of JSON."""
 
 
-def grant_shown(ref: ObjectRef, lease: Lease, verb: str) -> Shown:
+class LeaseOwner(NamedTuple):
+    """The pod or script for whose life a lease lasts."""
+
+    name: str
+    """`pod/NAME` or `process/PID`."""
+    duration: str
+    """For how long the lease lasts, in words."""
+
+
+def grant_shown(ref: ObjectRef, lease: Lease, verb: str, owner: LeaseOwner | None = None) -> Shown:
     """Return a grant as a line of text that begins with `verb`, and as the fields of its JSON.
 
     An example: "acquired 2 permits of semaphore/db as worker-7, token 17, expires in 5m". The *token* is the fencing
-    token, a number that rises with each grant.
+    token, a number that rises with each grant. `owner` is the pod or script with which the lease lasts, if any.
     """
     expiry = f"expires in {to_text(lease.ttl_ms)}" if lease.ttl_ms else "never expires"
     if lease.is_start:
@@ -42,6 +51,9 @@ def grant_shown(ref: ObjectRef, lease: Lease, verb: str) -> Shown:
         fields["mode"] = mode_of(lease.permits)
         what += f" to {fields['mode']}"
     fields["token"] = lease.token
+    if owner:
+        expiry = owner.duration
+        fields["owner"] = owner.name
     if not lease.is_start:
         fields["ttl"] = to_text(lease.ttl_ms)
     if lease.ttl_ms:

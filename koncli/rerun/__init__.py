@@ -2,7 +2,8 @@
 
 1. `state` reads the Jobs of the cluster, and the objects in Redis.
 2. `plan` decides what to start and reopen, with the help of `victims`, `arrivals` and `wait_for`. `from_start` widens
-   the plan to complete Jobs, and `restarts` adds the locks of `hold-until`.
+   the plan to complete Jobs, `backfill` to the missing Jobs that `awaited` finds in CronJobs, and `restarts` adds the
+   locks of `hold-until`.
 3. `preflight` tries the plan with dry runs.
 4. `replace` carries it out. Meanwhile `saved` keeps the Jobs that are being replaced in files.
 

@@ -111,9 +111,10 @@ class KubernetesApi:
         """Create a pod in a dry run; return it as the webhooks have changed it."""
         return self._request("create", f"{self._pods}?dryRun=All", manifest)
 
-    def delete_job(self, name: str, uid: str, *, dry_run: bool = False) -> None:
-        """Delete a Job and nothing that it owns, unless another Job has taken its name."""
-        options = {"preconditions": {"uid": uid}, "propagationPolicy": "Orphan", "dryRun": ["All"] if dry_run else []}
+    def delete_job(self, name: str, uid: str, *, dry_run: bool = False, with_owned: bool = False) -> None:
+        """Delete a Job, unless another Job has taken its name. What it owns stays, except `with_owned`."""
+        policy = "Foreground" if with_owned else "Orphan"
+        options = {"preconditions": {"uid": uid}, "propagationPolicy": policy, "dryRun": ["All"] if dry_run else []}
         self._request("delete", f"{self._jobs}/{name}", options, harmless=("NotFound", "Conflict"))
 
     def delete_pods(self, names: Sequence[str], *, dry_run: bool = False) -> None:

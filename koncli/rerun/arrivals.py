@@ -77,7 +77,8 @@ class JobArrivals:
         arrivals = self._of_all_work()
         if not arrivals:
             return False
-        if not job.uid and not job.failure:  # it is made from its CronJob, and no failure of it is known
+        # It is made from its CronJob, no failure of it is known, and no interrupted rerun was to repeat it.
+        if not job.uid and not job.failure and job.deleted_ms is None:
             return True
         if job.arrive_on == "completion":  # failed pods arrive too, so an arrival does not show that the work is done
             return False

@@ -46,11 +46,6 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     Raises `Denied` if the Jobs would not run in their order, or if the `onConflict` of a mutex has superseded them.
     Raises `NotFound` if all of them are gone.
     """
-    was_interrupted = any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen)
-    if was_interrupted:
-        # An interrupted rerun has reset the objects, and has begun to create the Jobs. So reset nothing, and plan only
-        # the Jobs that are still to be started.
-        return make_plan(state, chosen, (), all_indexes=True, force=force)
     seeds, holds = _seed_jobs_and_holds(state, chosen, usual)
     _check_not_superseded(state, seeds, holds)
 
@@ -58,9 +53,8 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     graph = _Graph(state, seeds, holds)
     jobs, latches = graph.repeated()
     if not jobs and not holds:
-        raise NotFound(
-            "no Job of this work is left to repeat", hint="nothing was changed; apply the manifests as a new run"
-        )
+        hint = state.backfill_hint() or "apply the manifests as a new run"
+        raise NotFound("no Job of this work is left to repeat", hint=f"nothing was changed; {hint}")
     job_nodes = [job.ref("Job") for job in jobs]
     repeated = {*latches, *graph.absent, *job_nodes}
     for job in jobs:
@@ -83,6 +77,12 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
         if status := state.read(ref, ""):
             _add_reset(plan, status, jobs, graph.absent.values())
     return plan
+
+
+def repeated_jobs(state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan) -> list[PipelineJob]:
+    """Return the Jobs that `plan_from_start` repeats, or leaves waiting, without its checks."""
+    jobs, _ = _Graph(state, *_seed_jobs_and_holds(state, chosen, usual)).repeated()
+    return jobs
 
 
 def _seed_jobs_and_holds(
@@ -198,7 +198,7 @@ class _Graph:
         if isinstance(parent, GateStatus):
             gate_spec = parent.spec.of_key(ref.key)
             for named_ref in references(gate_spec, ref.namespace):
-                named_node = self._add_node(named_ref, run)
+                named_node = self._add_node(named_ref, ref.key or run)  # a gate passes its key to its conditions
                 self._link(named_node, ref)
         return ref
 
@@ -318,7 +318,7 @@ def _predecessors(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence
     names = set()
     for hold in joined_holds:
         for step in hold.record.steps:
-            if not step.name:  # a step of release 0.2.0
+            if not step.name:  # it stands for unknown pods: the record was lost, or stored format 4 had none
                 continue
             if step.name in own_and_later_steps:
                 break

@@ -19,11 +19,12 @@ from konductor_core.check.commands import steps_of
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import InvalidInput
-from konductor_core.models.wait_conditions import JobSelector
+from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK, Annotation
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
-from konductor_core.rules.arrivals.attempts import called
-from konductor_core.rules.arrivals.jobs import pod_of, ranges_of, ranges_text
+from konductor_core.rules.arrivals.attempts import Attempt, called
+from konductor_core.rules.arrivals.jobs import Job, pod_of, ranges_of, ranges_text
+from konductor_core.rules.arrivals.outcomes import real_successes
 from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
@@ -53,6 +54,11 @@ class PipelineJob(KubeJob):
     The constructor raises `InvalidInput` if the Job's annotations are invalid.
     """
 
+    added_waits: Sequence[str] = ()
+    """The names of Jobs that its next attempt gets in its `wait-for`."""
+    is_abandoned = False
+    """True if the Job still waits, and `--from-start` replaces it all the same."""
+
     def __init__(
         self,
         body: Json,
@@ -69,13 +75,11 @@ class PipelineJob(KubeJob):
         self.failure = failure
         """The controller's report, for a Job that was deleted after it had failed."""
         self.deleted_ms = deleted_ms
-        """When the interrupted rerun began that has deleted the Job, if one has."""
+        """When the interrupted rerun began that has deleted the Job, or was to make it from its CronJob."""
         self.submitted_spec: Mapping[str, Any] = self.spec
         """Its spec without what Kueue has added, once the preflight has looked that up."""
-        self.added_waits: Sequence[str] = ()
-        """The names of Jobs that its next attempt gets in its `wait-for`."""
-        if failure:
-            self.ended_ms = failure.at_ms
+        self.ended_ms = failure.at_ms if failure else self.ended_ms
+        self._stopped_indexes = self._discount_stopped_pods()
 
         noted_works = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
         self.work: str = work or next(noted_works, None) or work_of(self.metadata, cron_job)
@@ -88,7 +92,8 @@ class PipelineJob(KubeJob):
         """The objects of its `wait-for` that were unmet when its last pod ended, as the controller has noted."""
         self.awaited_jobs: set[str] = set()
         """The names of the Jobs of its namespace whose success its `wait-for` needs."""
-        self._selectors: list[JobSelector] = []
+        self.job_conditions: list[Condition] = []
+        """The conditions of its `wait-for` that need Jobs of its namespace to succeed or to end."""
         self._arrival_ids: list[dict[ObjectRef, str]] = []
         """The result of `arrival_ids` for each index, or only once if the annotations do not depend on the index."""
         self.locks: set[ObjectRef] = set()
@@ -120,6 +125,19 @@ class PipelineJob(KubeJob):
         self.mutexes = set.intersection(*mutexes_by_pod)
         """The mutexes that the annotations of all its pods acquire."""
 
+    def _discount_stopped_pods(self) -> set[str]:
+        """Treat the Job as failed if it is complete only because pods that Konductor has stopped have exited with 0.
+
+        Return the indexes of such pods, apart from those that another pod has completed.
+        """
+        attempts = [attempt for pod in self.pods if (attempt := Attempt.read(pod.body))]
+        stopped = [attempt for attempt in attempts if attempt.is_false_success]
+        if stopped and self.outcome == "Complete" and real_successes(Job.progress_of(self), attempts) < self.succeeded:
+            self.outcome = "Failed"
+            self.reason = f"its pod was stopped ({stopped[0].stop_reason})"
+        completed_indexes = {attempt.index for attempt in attempts if attempt.has_succeeded}
+        return {attempt.index for attempt in stopped} - completed_indexes
+
     def _indexes_to_read(self) -> Sequence[int]:
         """Return all indexes if Konductor's annotations contain the pod's index. Otherwise one pod stands for all."""
         annotations = self.template.annotations
@@ -131,10 +149,10 @@ class PipelineJob(KubeJob):
         ref = reference_of(condition, self.namespace)
         if ref.namespace != self.namespace:
             return
-        if isinstance(condition, JobSelector):
-            self._selectors.append(condition)
-        elif ref.kind == "Job" and condition.wanted == "Complete":
-            self.awaited_jobs.add(ref.name)
+        if ref.kind == "Job" and condition.wanted in {"Complete", FINISHED}:
+            self.job_conditions.append(condition)
+            if condition.wanted == "Complete" and not isinstance(condition, JobSelector):
+                self.awaited_jobs.add(ref.name)
         elif ref.kind in set(Kind) and condition.wanted in {"Open", "Done"}:
             self.waits.add(ref)
             # A condition with a value, a least number of arrivals, can be met while the barrier is closed.
@@ -145,11 +163,17 @@ class PipelineJob(KubeJob):
         """Return whether a selector of its `wait-for` waits for another Job to be in one of these states."""
         if job is self or not is_of_run(job.run, self.run, is_selected=True):
             return False
-        return any(selector.wanted in states and selects(selector.name, job.own_labels) for selector in self._selectors)
+        selectors = (condition for condition in self.job_conditions if isinstance(condition, JobSelector))
+        return any(selector.wanted in states and selects(selector.name, job.own_labels) for selector in selectors)
+
+    def comes_after(self, job: PipelineJob) -> bool:
+        """Return whether its `wait-for` names or selects another Job, and needs that Job to succeed or to end."""
+        names = (condition.name for condition in self.job_conditions)
+        return job is not self and (job.name in names or self.has_selector_for(job, "Complete", FINISHED))
 
     def resolve_selectors(self, jobs: Iterable[PipelineJob]) -> None:
         """Add those of the Jobs whose success its selectors need to its `awaited_jobs`."""
-        if self._selectors:
+        if self.job_conditions:
             self.awaited_jobs |= {job.name for job in jobs if self.has_selector_for(job, "Complete")}
 
     @classmethod
@@ -202,8 +226,8 @@ class PipelineJob(KubeJob):
 
     @property
     def is_active(self) -> bool:
-        """True if the Job exists and has not ended."""
-        return self.exists and not self.outcome
+        """True if the Job exists, has not ended, and goes on."""
+        return self.exists and not self.outcome and not self.is_abandoned
 
     @property
     def is_due(self) -> bool:
@@ -216,7 +240,8 @@ class PipelineJob(KubeJob):
         now = self.status.get("completedIndexes")
         before = self.template.annotations.get(DONE_INDEXES)
         ranges = [span for text in (now, before) if text for span in ranges_of(text)]
-        return {index for first, last in ranges for index in self.indexes[first : last + 1]}
+        listed = {index for first, last in ranges for index in self.indexes[first : last + 1]}
+        return {index for index in listed if str(index) not in self._stopped_indexes}
 
     def arrival_ids(self, index: int | None) -> Mapping[ObjectRef, str]:
         """Return the objects at which a pod arrives, each with the ID that the manifest gives it there, if any.

@@ -84,6 +84,8 @@ class Start:
         job = self.job
         if job.outcome == "Complete":
             return "is complete, and is repeated"
+        if job.is_abandoned:
+            return "still waits, and must wait for the new Jobs"
         # A Job without a uid is made from its CronJob, for a scheduled time.
         failed = "has failed in its wait" if self.is_victim else "has failed"
         why = f"{failed}: {job.reason}" if job.uid else f"for {job.annotations[SCHEDULED]}"

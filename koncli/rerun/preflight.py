@@ -61,6 +61,7 @@ class Preflight:
         self._tries_pods = try_pods
         self._owned: list[Owned] | None = None
         """All objects of the namespace that have owners. None until they are first needed."""
+        self._sees_all_kinds = False
         self.warnings: list[str] = []
         """What could not be checked, and what the rerun leaves behind."""
 
@@ -86,7 +87,8 @@ class Preflight:
             may_replace = self._check_job(job, manifest)
             if job.exists:
                 # A dry run without the rights to replace the Job shows the plan, and tries no further changes.
-                if job.pods and (not may_replace or self._may_delete_pods(job)):
+                # The garbage collector deletes the pods of an abandoned Job.
+                if job.pods and (not may_replace or job.is_abandoned or self._may_delete_pods(job)):
                     replacement.pods = job.pods
                 self._find_dependents(replacement)
             if may_replace:
@@ -172,9 +174,15 @@ class Preflight:
         """Add to a replacement the objects that its Job or the pods to delete own."""
         job = replacement.job
         if self._owned is None:
-            self._owned, is_complete = self._api.owned_objects()
-            if not is_complete:
+            self._owned, self._sees_all_kinds = self._api.owned_objects()
+            if not self._sees_all_kinds:
                 self._warn("you cannot list every kind: if a failed Job owns such an object, it stays without an owner")
+        if job.is_abandoned and not self._sees_all_kinds:  # it is deleted with all that it still owns
+            raise Denied(
+                f"job/{job.name} still waits and must be replaced, but you cannot list every kind that it may own",
+                hint=f"{_UNCHANGED}; run kubectl -n {job.namespace} delete job {job.name}, which deletes what it owns "
+                "too, and then backfill the run with koncli rerun cronjob/LAST --run RUN --from-start",
+            )
         known = {dependent.id for dependent in replacement.dependents}
         owned = dependents_of(job.uid, {pod.uid for pod in replacement.pods}, self._owned)
         replacement.dependents += [dependent for dependent in owned if dependent.id not in known]

@@ -17,13 +17,13 @@ from koncli.rerun.ownership import with_job, without_owners
 from koncli.rerun.saved import SavedJob
 from koncli.rerun.state import keys_of
 from konductor_core.flows.holds import start_again
-from konductor_core.models.wait_conditions import FINISHED
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.plan import Plan
     from koncli.rerun.preflight import Replacement
     from koncli.rerun.saved import SavedJobs
@@ -41,13 +41,16 @@ def delete_jobs(
 ) -> None:
     """Save the failed Jobs, free their dependents, and delete the Jobs and their pods.
 
-    A later rerun of one of these Jobs, or of those that the caller has `chosen`, continues this one.
+    A later rerun of one of these Jobs, or of those that the caller has `chosen`, continues this one. With `from_start`,
+    the Jobs that are made from CronJobs are saved too, because that rerun does not look for missing Jobs again.
     """
     failed = [step for step in steps if step.manifest and step.job.exists]
     all_job_names = sorted({*chosen, *(step.job.name for step in steps)})
-    for step in failed:
+    made = [step for step in steps if from_start and not step.job.uid]
+    for step in (*failed, *made):
         job = step.job
-        body = {**job.body, "spec": job.submitted_spec}  # Kueue's Workload may be gone when the rerun continues
+        # Kueue's Workload may be gone when the rerun continues, so save the spec without Kueue's changes.
+        body = {**job.body, "metadata": {**job.metadata, "uid": job.uid}, "spec": job.submitted_spec}
         saved.write(SavedJob(body, step.dependents, all_job_names, job.work, now_ms, from_start, job.added_waits))
     for step in failed:
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
@@ -55,8 +58,10 @@ def delete_jobs(
         for dependent in step.dependents:
             api.change_owners(dependent, partial(without_owners, uids=uids))
     for step in failed:
-        api.delete_pods([pod.name for pod in step.pods])
-        api.delete_job(step.job.name, step.job.uid)
+        # A Job that has not ended would replace a deleted pod, and that pod would run beside the new Job.
+        if not step.job.is_abandoned:
+            api.delete_pods([pod.name for pod in step.pods])
+        api.delete_job(step.job.name, step.job.uid, with_owned=step.job.is_abandoned)
     for step in failed:
         api.await_deletion(step.job.name, step.job.uid)
 
@@ -93,7 +98,7 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacemen
     """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
     # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
     steps = sorted(steps, key=lambda step: not step.job.uid)
-    steps = _selected_first(steps)
+    steps = _awaited_first(steps)
     uids = [api.create_job(step.manifest) if step.manifest else step.job.uid for step in steps]
     for step, uid in zip(steps, uids, strict=True):
         for dependent in step.dependents:
@@ -101,16 +106,24 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacemen
         saved.remove(step.job.name)
 
 
-def _selected_first(steps: Sequence[Replacement]) -> list[Replacement]:
-    """Put each Job after those that its `wait-for` selects by labels.
+def _awaited_first(steps: Sequence[Replacement]) -> list[Replacement]:
+    """Put each Job after those that its `wait-for` names or selects, and after those that arrive where it waits.
 
-    A selector would not wait for a Job that does not exist yet.
+    A selector would not wait for a Job that does not exist yet, and the controller may remember the success of a
+    deleted Job until its successor exists.
     """
     ordered: list[Replacement] = []
     while steps:
-        is_late = [any(step.job.has_selector_for(other.job, "Complete", FINISHED) for other in steps) for step in steps]
-        if all(is_late):  # each of them selects another one, so no order is right
+        jobs = [step.job for step in steps]
+        is_late = [any(job.comes_after(other) or _waits_for_arrival(job, other) for other in jobs) for job in jobs]
+        if all(is_late):  # Jobs that meet at a barrier may be created in any order
+            is_late = [any(job.comes_after(other) for other in jobs) for job in jobs]
+        if all(is_late):  # each of them awaits another one, so no order is right
             return [*ordered, *steps]
         ordered += [step for step, late in zip(steps, is_late, strict=True) if not late]
         steps = [step for step, late in zip(steps, is_late, strict=True) if late]
     return ordered
+
+
+def _waits_for_arrival(job: PipelineJob, other: PipelineJob) -> bool:
+    return job is not other and not job.waits.isdisjoint(other.arrives)

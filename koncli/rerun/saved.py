@@ -1,7 +1,7 @@
 """Keeps each Job in a file while a rerun replaces it, so that an interrupted rerun can continue.
 
 A Job is deleted before its successor is created, and meanwhile the file is its only copy. The file has the Job with its
-status, and under `rerun` what else is needed. A file from an older koncli has only the Job.
+status, and under `rerun` what else is needed. A file without `rerun` has only the Job, and is read too.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class SavedJob:
-    """A failed Job that is being replaced."""
+    """A Job that is being replaced. One that `--from-start` makes from its CronJob has an empty uid."""
 
     body: Json
     dependents: Sequence[Dependent] = ()

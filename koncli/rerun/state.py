@@ -23,12 +23,14 @@ from koncli.rerun.jobs import PipelineJob, attempts, time_of
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mean, quoted
+from konductor_core.explain.live.remedies.conditions import BACKFILL_PAGE
 from konductor_core.explain.live.statuses import failures
 from konductor_core.flows.holds import read_hold
 from konductor_core.flows.protocol.objects import events
 from konductor_core.flows.reading.namespace_snapshots import LATEST_READ, read_hosts, read_namespace_snapshot
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
 from konductor_core.models import GateStatus, PermitStatus
+from konductor_core.models.failures import command_line
 from konductor_core.rules.schedules import cron_job_of
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import holder_in
@@ -45,6 +47,7 @@ if TYPE_CHECKING:
     from koncli.rerun.saved import SavedJob
     from konductor_core.client import Konductor
     from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.models import Failure, Status
     from konductor_core.values.origins import Origin
 
@@ -63,7 +66,8 @@ class ClusterState:
         self._named_holds: list[RunHold] = []
         """The holds that the command line names, as `of_run` or `of_hold` has found them."""
         self.namespace = client.namespace
-        self._cron_jobs = api.cron_jobs()
+        self.cron_jobs = api.cron_jobs()
+        """The CronJobs by name."""
         snapshot = client.driver.run(read_namespace_snapshot(client.namespace))
         self._listed = snapshot.statuses
         self._statuses: dict[ObjectRef, Status | None] = {}
@@ -89,9 +93,18 @@ class ClusterState:
             for failure in failures(status):
                 if failure.job and failure.job not in self.jobs and failure.job not in self.not_rerunnable:
                     self._add_deleted(failure)
+        for pod in snapshot.notes.gated:
+            self._add_deleted_before(pod)
         for job in self.jobs.values():
             job.resolve_selectors(self.jobs.values())
         self._add_unmet_conditions(snapshot.origins.values())
+
+    def add(self, job: PipelineJob) -> None:
+        """Add a Job that is yet to be made from its CronJob."""
+        self.jobs[job.name] = job
+        job.resolve_selectors(self.jobs.values())
+        for other in self.jobs.values():
+            other.resolve_selectors([job])
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
         """Return the object that a pod of a run means by a name, or None.
@@ -117,7 +130,8 @@ class ClusterState:
 
     def active_jobs(self, cron_job: str) -> list[str]:
         """Return the names of a CronJob's Jobs that have not ended."""
-        jobs = map(KubeJob, self.bodies.values())
+        abandoned = {job.name for job in self.jobs.values() if job.is_abandoned}
+        jobs = [KubeJob(body) for name, body in self.bodies.items() if name not in abandoned]
         return [job.name for job in jobs if cron_job_of(job.metadata) == cron_job and not job.outcome]
 
     def latches_of(self, run: str) -> list[Status]:
@@ -158,7 +172,7 @@ class ClusterState:
             self.objects = [] if any(is_superseded(self, hold) for hold in self._named_holds) else [status]
         elif not jobs and not self._named_holds:
             raise self._unknown("hold", barrier.id, {hold.barrier.id for hold in listed})
-        return self._with_interrupted(jobs)
+        return self.with_interrupted(jobs)
 
     def of_run(self) -> list[PipelineJob]:
         """Return the Jobs of the run. Raises `NotFound` if nothing belongs to it."""
@@ -166,32 +180,47 @@ class ClusterState:
         holds = self._listed_holds()
         self._named_holds = [hold for hold in holds if self._run == (hold.record.run or hold.barrier.key)]
         if not jobs and not self.objects and not self._named_holds:
-            raise self._unknown("run", self._run, {job.run for job in self.jobs.values()} - {""})
-        return self._with_interrupted(jobs)
+            error = self._unknown("run", self._run, {job.run for job in self.jobs.values()} - {""})
+            backfill = self.backfill_hint()
+            raise NotFound(error.message, hint=f"{backfill}; otherwise, {error.hint}") if backfill else error
+        return self.with_interrupted(jobs)
+
+    def backfill_hint(self) -> str:
+        """Return how CronJobs make the Jobs of the named run; "" if no run is named, or there is no CronJob."""
+        if not self._run or not self.cron_jobs:
+            return ""
+        words = ("koncli", "rerun", "cronjob/LAST", "--run", self._run, "--from-start", "-n", self.namespace)
+        return f"to create the run's Jobs from their CronJobs, use {command_line(*words)}: {BACKFILL_PAGE}"
+
+    def cron_job(self, name: str) -> Json:
+        """Return a CronJob. Raises `NotFound`."""
+        if name not in self.cron_jobs:
+            raise self._unknown("CronJob", name, self.cron_jobs)
+        return self.cron_jobs[name]
 
     def of_job(self, name: str) -> list[PipelineJob]:
         """Return all attempts at the work of a Job; none if it is gone and has arrived. Raises `NotFound`."""
         if name in self.not_rerunnable:
             raise NotFound(f"job/{name} {self.not_rerunnable[name]}")
         if name in self.jobs:
-            return self._with_interrupted(attempts(self.jobs.values(), self.jobs[name]))
-        interrupted = self._with_interrupted([], name)
+            return self.with_interrupted(attempts(self.jobs.values(), self.jobs[name]))
+        interrupted = self.with_interrupted([], name)
         if interrupted or any(is_of_job(arrival, name) for status in self._recent() for arrival in arrivals_of(status)):
             return interrupted
         raise self._unknown("Job", name, self.jobs)
 
     def of_cron_job(self, name: str, moment: datetime, *, force: bool) -> list[PipelineJob]:
         """Return the Jobs of a CronJob for one time, or a new one. Raises `NotFound` and `InvalidInput`."""
-        if name not in self._cron_jobs:
-            raise self._unknown("CronJob", name, self._cron_jobs)
-        job = PipelineJob.scheduled(self._cron_jobs[name], moment)
+        job = PipelineJob.scheduled(self.cron_job(name), moment)
         jobs = attempts(self.jobs.values(), job)
         # A Job of this name that is no attempt at this work, as after a change of the template's `run`, is used as is.
         if not jobs and job.name in (*self.jobs, *self.not_rerunnable):
             return self.of_job(job.name)
         if not jobs and not force:
-            check_scheduled(self._cron_jobs[name], moment, datetime.fromtimestamp(self.now_ms / 1000, UTC))
-        return self._with_interrupted(jobs or [job])
+            check_scheduled(self.cron_jobs[name], moment, datetime.fromtimestamp(self.now_ms / 1000, UTC))
+        if not jobs:
+            self.add(job)
+        return self.with_interrupted(jobs or [job])
 
     def _listed_holds(self) -> Iterator[RunHold]:
         """Yield the holds that the statuses of locks list, if they last until a barrier of this namespace.
@@ -217,7 +246,7 @@ class ClusterState:
                     holds.append(RunHold(barrier, lock, record))
         return holds
 
-    def _with_interrupted(self, jobs: list[PipelineJob], *more_names: str) -> list[PipelineJob]:
+    def with_interrupted(self, jobs: list[PipelineJob], *more_names: str) -> list[PipelineJob]:
         """Return the Jobs, with those that an interrupted rerun of them or of `more_names` was to replace.
 
         Those Jobs cannot always be found again in the usual way: that rerun may have deleted the pods which showed that
@@ -239,8 +268,8 @@ class ClusterState:
             try:
                 self.jobs[name] = PipelineJob(
                     body,
-                    self._cron_jobs.get(cron_job_of(job.metadata)),
-                    pods_by_job[job.uid],
+                    self.cron_jobs.get(cron_job_of(job.metadata)),
+                    pods_by_job[job.uid] if job.uid else (),
                     deleted_ms=saved.at_ms if saved and name not in self.bodies else None,
                     work=saved.work if saved and saved.body["metadata"]["uid"] == job.uid else "",
                 )
@@ -262,10 +291,23 @@ class ClusterState:
             check_name(failure.job)
             moment = time_of(failure.id.partition("/")[0], failure.cron_job)
             self.jobs[failure.job] = PipelineJob.scheduled(
-                self._cron_jobs[failure.cron_job], moment or datetime.fromisoformat(failure.scheduled), failure
+                self.cron_jobs[failure.cron_job], moment or datetime.fromisoformat(failure.scheduled), failure
             )
         except (KeyError, ValueError, InvalidInput):
             self.not_rerunnable[failure.job] = "has failed and was deleted: apply its manifest again"
+
+    def _add_deleted_before(self, waiter: GatedPod) -> None:
+        """Add the deleted Jobs whose failures keep a pod waiting, as far as CronJobs can make them again."""
+        for condition in waiter.unmet:
+            if condition.outlook != "failed" or condition.may_stay_unmet:
+                continue
+            for kind, namespace, name, _ in condition.subjects:
+                cron_job = name.rpartition("-")[0]
+                is_missing = (kind, namespace) == ("Job", self.namespace) and name not in self.bodies
+                moment = time_of(name, cron_job) if cron_job in self.cron_jobs else None
+                if is_missing and moment and name not in self.jobs:
+                    with suppress(InvalidInput):
+                        self.jobs[name] = PipelineJob.scheduled(self.cron_jobs[cron_job], moment)
 
     def _recent(self) -> Iterator[Status]:
         """Yield the objects, and those of their keys that were used last."""

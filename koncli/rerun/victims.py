@@ -24,7 +24,7 @@ from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, INIT_DONE, RELEASER, SCHEDULING_GATE
 from konductor_core.rules.arrivals.attempts import called, exit_of, is_superseded
 from konductor_core.rules.schedules import scheduled_time
-from konductor_core.values import legacy
+from konductor_core.values import termination_messages
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod, command_of, is_own_container, moment_ms
 
@@ -112,6 +112,8 @@ def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
     pods = _last_failed_pods(job.pods)
     if pods:
         return all(map(is_gated, pods))
+    if not awaited.uid and not awaited.failure:  # it is made from its CronJob, and an earlier one may have succeeded
+        return bool(job.unmet_conditions)
     # The pods are gone. They may have got past their `wait-for` thanks to an earlier Job of that name, or because they
     # needed only some of its completions. So the awaited Job must be at most a moment newer than this one, and none
     # of its pods may have succeeded.
@@ -207,5 +209,5 @@ def _is_about(message: str, wait: ObjectRef) -> bool:
 
     The container alone does not tell, because one container does several waits, and may acquire locks after them.
     """
-    named = legacy.object_in(legacy.last_error(message) or message)
+    named = termination_messages.object_in(termination_messages.last_error(message) or message)
     return not named or f"{named}/".startswith(f"{wait.parent.id}/")

@@ -3,8 +3,8 @@
 A new Job does not inherit what its predecessor has passed, so each awaited Job is looked up again. For example, the new
 `load` waits for `job/extract`, which has succeeded but has since been deleted. The rerun warns of that.
 
-An awaited Job that is replaced in the same rerun needs no check, because a rerun deletes all old Jobs before it creates
-the first new one. A *run* is one execution of a pipeline, and a Job's *work* is the name that all its attempts share.
+An awaited Job that is replaced in the same rerun needs no check, because a rerun creates each Job before its waiters.
+A *run* is one execution of a pipeline, and a Job's *work* is the name that all its attempts share.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ def futile_waits(jobs: Mapping[str, PipelineJob], starting: Mapping[str, Pipelin
             awaited = jobs.get(name)
             waits = f"job/{job.name} will wait for job/{name}"
             if awaited is None or not awaited.exists:
-                yield f"{waits}, which is gone: apply its manifest again"
+                unless = "unless its success is remembered, " if job.cron_job else ""
+                yield f"{waits}, which is gone: {unless}apply its manifest again"
             elif not is_of_run(awaited.run, job.run, is_selected=False):
                 yield f"{waits}, which is of run {awaited.run}: replace it with the Job of run {job.run}"
             elif job.has_selector_for(awaited, "Complete") and last_attempt(jobs.values(), awaited) is not awaited:

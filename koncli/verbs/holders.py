@@ -34,7 +34,7 @@ MAX_HOLDERS_SHOWN = 3
 
 @contextmanager
 def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Waiting) -> Iterator[AcquireOptions]:
-    """Yield the arguments `holder` and `on_progress` for a call that acquires the objects.
+    """Yield the arguments `holder`, `renew` and `on_progress` for a call that acquires the objects.
 
     If the default holder is a process, print the present holders once, when the call begins to wait. If the call is
     refused or times out, put them into the error's hint.
@@ -53,7 +53,7 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
         progress(step)
 
     try:
-        yield {"holder": holder or app.holder, "on_progress": tell if holder_is_process else progress}
+        yield {"holder": holder or app.holder, "renew": False, "on_progress": tell if holder_is_process else progress}
     except (WouldBlock, WaitTimeout) as error:
         remedies = []
         if isinstance(error, WouldBlock):

@@ -7,7 +7,7 @@ the commands pass on, an empty name means all objects of the kind. A keyed objec
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -20,10 +20,14 @@ from koncli.arguments.parameters import (
     timeout_option,
 )
 from koncli.arguments.usage import Group
+from konductor_core.errors import NotFound, Unreadable
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from konductor_core.values.identity import Kind
+    from konductor_core.models import Holder
+    from konductor_core.values.identity import Kind, ObjectRef
+
+MAX_KEYS_READ: Final = 100
 
 
 def kind_group(kind: Kind, text: str) -> Group:
@@ -91,12 +95,29 @@ def _add_reset(group: Group, kind: Kind) -> None:
     @name_argument(kind)
     @click.pass_obj
     def reset(app: App, name: str) -> None:
-        """Start a new epoch of the object: only its spec and labels are kept."""
+        """Start a new epoch of the object: only its spec and labels are kept. Pods that hold a lock are stopped."""
+        from koncli.verbs.stopped_holders import announce_stops
+
         ref = app.target(kind, name)
+        leases = [] if kind.opens else _leases_of(app, ref)
         # `whole` ignores --run, so this counts all keys (independent copies) of a keyed object.
         key_count = 0 if ref.key else app.handle(ref, whole=True).keys(1).total
         app.handle(ref).reset()
         app.report(ref, f"{ref.id} reset" + (", with all of its keys" if key_count else ""), {"action": "reset"})
+        announce_stops(leases)
+
+
+def _leases_of(app: App, ref: ObjectRef) -> list[Holder]:
+    """Return the leases of a lock or semaphore, or of those of its keys that are used most."""
+    from konductor_core.models import PermitStatus  # slow to import
+
+    handle = app.handle(ref, whole=True)
+    try:
+        status = handle.status()
+        statuses = handle.keys(MAX_KEYS_READ).statuses if status.spec.keyed and not ref.key else [status]
+    except (NotFound, Unreadable):  # the reset reports the first, and may repair the second
+        return []
+    return [lease for status in statuses if isinstance(status, PermitStatus) for lease in status.holders]
 
 
 def _add_watch(group: Group, kind: Kind) -> None:

@@ -12,6 +12,7 @@ import click
 
 from koncli.arguments.parameters import (
     HOLDER,
+    expiry_option,
     force_option,
     holder_option,
     ignore_not_held_option,
@@ -29,8 +30,12 @@ from koncli.arguments.parameters import (
 from koncli.output.formats import message
 from koncli.output.permits import grant_shown, release_shown
 from koncli.output.progress import Waiting
+from koncli.owners.ownership import Ownership
+from koncli.owners.ownership import renew as renew_lease
+from koncli.owners.renewers import notify_release
 from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking
+from koncli.verbs.stopped_holders import announce_stops
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind
@@ -75,11 +80,13 @@ def acquire(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Acquire permits, and report that with `word`, such as `locked`. Without `timeout` and `wait`, try once."""
-    handle = app.permits(ref, as_pod=True)  # so that a later koncli process can release the lease
+    ownership = Ownership(app, holder, options["ttl"])
+    handle = ownership.handle(ref)
     limit = app.limit(timeout, wait=wait)
     with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
         lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
-    app.report(ref, *grant_shown(ref, lease, word))
+    owners = ownership.keep([lease], ref.namespace)
+    app.report(ref, *grant_shown(ref, lease, word, owners.get(lease.ref)))
 
 
 def add_lock(group: Group, kind: Kind, name: str, *, permits: int, example: str, text: str) -> None:
@@ -87,7 +94,7 @@ def add_lock(group: Group, kind: Kind, name: str, *, permits: int, example: str,
 
     @group.command(name, example=example)
     @name_argument(kind)
-    @ttl_option
+    @expiry_option
     @timeout_option("Wait at most this long (exit 3); 0 tries once (exit 4). Without it, wait without a limit.")
     @click.option("--wait", is_flag=True, expose_value=False, help="Wait without a limit, as without --timeout.")
     @holder_option
@@ -113,7 +120,7 @@ def add_renew(group: Group, kind: Kind, *, example: str) -> None:
         """Renew a lease: it ends one TTL from now. Exit 6 if it is lost."""
         ref = app.target(kind, name)
         with acting(app, ref, holder) as holder_name:
-            lease = app.permits(ref).renew(holder=holder_name, token=token, ttl=ttl)
+            lease = renew_lease(app, ref, holder_name, token, ttl)
         app.report(ref, *grant_shown(ref, lease, "renewed"))
 
 
@@ -147,6 +154,8 @@ def release(app: App, ref: ObjectRef, holder: str, token: int | None = None, *, 
         if not ignore_not_held:
             raise
         return "not-held"
+    finally:
+        notify_release(app, ref.namespace, ref.id, holder)
 
 
 def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
@@ -158,7 +167,7 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
     @click.option("--holder", type=HOLDER, metavar="TEXT", help="Holder of the lease, the same as HOLDER.")
     @click.pass_obj
     def force_release(app: App, name: str, holder_argument: str | None, holder: str | None) -> None:
-        """End the lease of another holder. Its process continues: protect what it writes to by the fencing token."""
+        """End the lease of another holder. Konductor stops a pod that holds it by an annotation, but no program."""
         holder_name = holder_argument or holder
         usage = f"see koncli {kind.key} force-release --help"
         if holder_name is None:
@@ -170,6 +179,8 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
         lease = next((lease for lease in handle.status().holders if lease.holder == holder_name), None)
         outcome = str(handle.force_release(holder_name))
         app.report(ref, *release_shown(ref, holder=holder_name, outcome=outcome))
+        if lease is not None:
+            announce_stops([lease])
         if lease is not None and lease.pod:
             _warn_if_deployment_holds(app, ref, lease)
 

@@ -99,10 +99,10 @@ class KonductorHook(BaseHook):
             try:
                 arrival = handle.arrive(arrival_id, name=arrival_id)
             except BarrierFailed as error:
-                # The task's work is done and will not run again. `ended="keep"` makes the failed barrier store the
+                # The task's work is done and will not run again. `has_ended=True` makes the failed barrier store the
                 # arrival, which then counts when the barrier is reopened.
                 participant = Participant(arrival_id, arrival_id, attempt=new_request_id())
-                arrival = client.driver.run(flows.barriers.arrive(_keys_of(handle), participant, 0, ended="keep"))
+                arrival = client.driver.run(flows.barriers.arrive(_keys_of(handle), participant, 0, has_ended=True))
                 self.log.warning("%s. It keeps this arrival, but stays failed; hint: %s", error.message, error.hint)
             self.log.info("%s arrived at %s: %s%s", arrival_id, handle.resolve().id, arrival.summary, arrival.remark)
 

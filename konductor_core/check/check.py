@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 from konductor_core.check import (
     conditions,
     conflicts,
+    early_starts,
     holds,
     latches,
     lifetimes,
@@ -60,7 +61,6 @@ _FINDING_SEARCHES: Final = (
     latches.too_few_arrivals,
     holds.without_arrivals,
     latches.unopened,
-    latches.gate_cycles,
     latches.cycles,
     locks.held_forever,
     locks.held_while_waiting,
@@ -68,6 +68,7 @@ _FINDING_SEARCHES: Final = (
     locks.held_in_other_orders,
     start_in_turn.locks_of_awaited_apps,
     locks.cut_short,
+    early_starts.barriers_between_cron_jobs,
 )
 """The searches for findings. Simple causes come first, because later searches leave out the objects that earlier ones
 have reported."""

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Verb
 
-__all__ = ["PROGRAM", "steps_of", "unseen"]
+__all__ = ["PROGRAM", "locks_without_ttl", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "busybox"})
@@ -76,14 +76,31 @@ def unseen(words: Sequence[str]) -> str:
 
 def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = True) -> Iterator[PodStep]:
     """Yield the steps of one command line."""
+    for call, is_in_script in _calls(words):
+        yield from _steps_of_call(call, namespace, is_unconditional=is_unconditional and not is_in_script)
+
+
+def locks_without_ttl(words: Sequence[str]) -> Iterator[str]:
+    """Yield each call in a command line that exits while it has a lock, and gives that lock no `--ttl`."""
+    for call, _ in _calls(words):
+        arguments = _Arguments(call)
+        plain = arguments.plain
+        yield from locks_without_ttl(arguments.command)
+        has_locking_verb = len(plain) > 2 and plain[0] != "exec" and plain[1] in {*_ACQUIRING_VERBS, "begin"}
+        if (has_locking_verb or plain[:1] == ["acquire"]) and arguments.get("--ttl") is None:
+            yield " ".join([PROGRAM, *plain])
+
+
+def _calls(words: Sequence[str]) -> Iterator[tuple[Sequence[str], bool]]:
+    """Yield the arguments of each call of koncli in a command line, and whether the call is part of a script."""
     if not words:
         return
     script = _script(words)
     if script is not None:
         for match in _KONCLI_CALL.finditer(_plain_script(script)):
-            yield from _steps_of_call(_split(match[1]), namespace, is_unconditional=False)
+            yield _split(match[1]), True
     elif _program_name(words[0]) == PROGRAM:
-        yield from _steps_of_call(words[1:], namespace, is_unconditional=is_unconditional)
+        yield words[1:], False
 
 
 def _program_name(program: str) -> str:

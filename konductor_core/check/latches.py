@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.reach import cap, share
-from konductor_core.conditions.cycles import CYCLE_ADVICE, gates_to_open
 from konductor_core.conditions.evaluate import reference_of, references
 from konductor_core.explain.live.sentences import counted, named
 from konductor_core.models import BarrierSpec, GateSpec
@@ -41,7 +40,6 @@ __all__ = [
     "VERBS",
     "awaited_objects",
     "cycles",
-    "gate_cycles",
     "generated_name",
     "missing_graph",
     "refused",
@@ -234,29 +232,6 @@ def unopened(search: Search) -> Iterator[Finding]:
                 what = "runs it" if step.ref.kind == Kind.ONCE else "adds a member to it"
                 text = f"{workload.ref.id} waits for {workload.name_of(step.ref)}, and none of these manifests {what}"
                 yield finding(workload.document, (step.anchor,), text, certain=step.is_unconditional)
-
-
-def gate_cycles(search: Search) -> Iterator[Finding]:
-    """Find gates that wait for each other or for themselves, even if no workload waits for them."""
-    pipeline = search.pipeline
-    opened_by_pods = {ref.parent for ref, sources in pipeline.sources.items() if sources}  # by `koncli gate open`
-    gates = {
-        ref: spec
-        for ref, spec in pipeline.objects.items()
-        if isinstance(spec, GateSpec) and not ref.key and ref not in opened_by_pods
-    }
-    graph = without_dead_ends({ref: gates_to_open(spec.conditions, ref.namespace) for ref, spec in gates.items()})
-    reported: set[ObjectRef] = set()
-    for gate in gates:
-        if gate in reported:
-            continue
-        cycle_search = cycle_from(gate, graph)
-        if cycle_search.cycle:
-            reported.update(cycle_search.cycle)
-            _, first_target, *_ = cycle_search.cycle
-            text = f"{cycle_search.describe()}: {CYCLE_ADVICE}"
-            yield finding(pipeline.documents[gate], ("conditions", first_target.name), text)
-    search.explained |= {ref for ref in pipeline.objects if ref.parent in reported}
 
 
 def cycles(search: Search) -> Iterator[Finding]:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.check.deployers import ARGO_CD, HELM, deployers_of
 from konductor_core.check.findings import finding
 from konductor_core.check.selectors import JobWait
-from konductor_core.check.wait_for import TTL, WITH_REVISIONS
+from konductor_core.check.wait_for import TTL, WITH_REVISIONS, remembers_runs
 from konductor_core.check.warnings import CheckWarning
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.models.wait_conditions import JobSelector
@@ -139,10 +139,15 @@ def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> No
         return
     stranded = f"pods that {waiter.ref.id} creates after that wait for ever"
     remedy = f"leave out {setting}"
-    if has_revisions or is_task:
+    if has_revisions or is_task or remembers_runs(waiter):
         if waiter.run and job.run_pattern:  # `of_other_run` reports runs that differ
             return
-        remedy = f"{_SAME_RUN_REMEDY}, or {remedy}"
+        same_run = (
+            f"give the pod templates of both the same {Annotation.RUN}"
+            if waiter.ref.kind == "CronJob"
+            else _SAME_RUN_REMEDY
+        )
+        remedy = f"{same_run}, or {remedy}"
     if has_revisions:
         stranded = "a changed pod template, or one that had no replicas then, waits for ever"
     text = f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which {setting} deletes, so {stranded}: {remedy}"

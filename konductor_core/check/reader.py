@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.commands import PROGRAM, steps_of, unseen
 from konductor_core.check.documents import Document, Json, annotations_of, items_in, list_in, mapping_in, whole_in
+from konductor_core.check.lock_scope import default_acquire_for
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.selectors import Selections
 from konductor_core.check.steps import PodStep, planned, release
@@ -29,7 +30,7 @@ from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables, missing_values
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
-from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.kube_objects import KubeObject, KubePod
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -151,12 +152,27 @@ def _add(pipeline: Pipeline, document: Document, namespace: str) -> None:
         pipeline.workloads.append(_workload(pipeline, ref, replace(document, template=template.path), template))
 
 
+def _plan(requested: ParsedAnnotations, template: Json) -> Plan:
+    """Return the plan of a template's pods, with the `acquire-for` that the webhook gives them by default."""
+    spec = mapping_in(template, "spec")
+    init_containers = items_in(spec, "initContainers")
+    plan = Plan.of(requested, init_containers)
+    if requested.acquire_for or not init_containers:
+        return plan
+    metadata = {"labels": mapping_in(mapping_in(template, "metadata"), "labels")}
+    pod = KubePod({"metadata": metadata, "spec": {"containers": items_in(spec, "containers")}})
+    try:
+        return Plan.of(replace(requested, acquire_for=default_acquire_for(plan, pod)), init_containers)
+    except InvalidInput:  # the webhook refuses a malformed container, and says why
+        return plan
+
+
 def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_template: PodTemplate) -> Workload:
     """Return the workload of one pod template, with the steps of its annotations and commands in their order."""
     template, maker = pod_template.body, pod_template.maker
     spec = mapping_in(template, "spec")
     requested = _parse_annotations(pipeline, ref, document, pod_template)
-    plan = Plan.of(requested, items_in(spec, "initContainers"))
+    plan = _plan(requested, template)
     endless = ref.kind in REPLICATED or spec.get("restartPolicy", "Always") == "Always"
     before_app, at_end = planned(
         plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True)

@@ -11,23 +11,21 @@ has arrived in Monday's.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.check.run_times import FIRST_DAY, RunSchedule
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.sentences import counted, named
 from konductor_core.models import BarrierSpec, WaitGroupSpec
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.variables import Variables
-from konductor_core.values.cron import Schedule
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from datetime import datetime
 
     from konductor_core.check.findings import Search
     from konductor_core.check.workloads import Workload
@@ -35,8 +33,6 @@ if TYPE_CHECKING:
 
 __all__ = ["different_runs", "opens_early", "unkeyed", "without_key"]
 
-_FIRST_DAY: Final = datetime(2026, 1, 1, tzinfo=UTC)
-"""The comparison of schedules begins on a fixed day, so that the warnings do not depend on the clock."""
 _COMPARED_STARTS: Final = 14
 """How many starts of the waiting CronJob are compared with those of the arriving one."""
 _MAX_EARLIER_STARTS: Final = 100
@@ -63,6 +59,8 @@ def unkeyed(search: Search) -> None:
     for ref, waiters in _waiters_by_object(search).items():
         spec = pipeline.objects.get(ref)
         if not isinstance(spec, BarrierSpec | WaitGroupSpec) or spec.keyed or getattr(spec, "cyclic", False):
+            continue
+        if ref in search.explained:  # as between two CronJobs, where it is a finding
             continue
         repeated = [workload for workload in _arriving(search, ref) if workload.ref.kind == "CronJob" or workload.run]
         if repeated and (isinstance(spec, BarrierSpec) or repeated[0].run):
@@ -121,28 +119,17 @@ def different_runs(search: Search) -> None:
                     search.pipeline.warn(waiter.document, "schedule", texts)
 
 
-def _timing(workload: Workload) -> tuple[str, str, str]:
-    """Return the schedule, its time zone and the annotation of the run."""
-    spec = workload.document.body.get("spec")
-    spec = spec if isinstance(spec, Mapping) else {}
-    return str(spec.get("schedule", "")), str(spec.get("timeZone") or ""), workload.run_pattern
-
-
 def _distinct_cron_jobs(workloads: list[Workload]) -> list[Workload]:
-    """Return the CronJobs whose run depends on their scheduled time, only one of those with the same `_timing`."""
+    """Return the CronJobs whose run depends on their scheduled time, only one of those with the same `timing`."""
     scheduled = (
         workload for workload in workloads if workload.ref.kind == "CronJob" and "$(scheduled" in workload.run_pattern
     )
-    return [*{_timing(workload): workload for workload in scheduled}.values()]
+    return [*{workload.timing: workload for workload in scheduled}.values()]
 
 
 def _starts_with_runs(workload: Workload, moment: datetime, *, step: int) -> Iterator[tuple[datetime, str]]:
     """Yield a CronJob's starts with their runs: those after `moment` if `step` is 1, those up to it if it is -1."""
-    text, zone, pattern = _timing(workload)
-    schedule = Schedule.parse(text, zone)
-    for start in schedule.starts(moment, step=step):
-        local = start.astimezone(schedule.zone)
-        yield local, Variables({}, {Annotation.RUN: pattern}, local).replaced()[Annotation.RUN]
+    return RunSchedule(*workload.timing).starts(moment, step=step)
 
 
 def _mismatches(waiter: Workload, other: Workload, ref: ObjectRef) -> Iterator[str]:
@@ -150,9 +137,9 @@ def _mismatches(waiter: Workload, other: Workload, ref: ObjectRef) -> Iterator[s
 
     In time is any earlier start, or the next one if that is no further away than the last one.
     """
-    if _timing(waiter) == _timing(other):
+    if waiter.timing == other.timing:
         return
-    for start, run in islice(_starts_with_runs(waiter, _FIRST_DAY, step=1), _COMPARED_STARTS):
+    for start, run in islice(_starts_with_runs(waiter, FIRST_DAY, step=1), _COMPARED_STARTS):
         earlier = islice(_starts_with_runs(other, start, step=-1), _MAX_EARLIER_STARTS)
         last, last_run = next(earlier, (start, run))
         coming, coming_run = next(_starts_with_runs(other, start, step=1), (start, run))

@@ -7,11 +7,15 @@ it selects only Jobs of that run.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from konductor_core.check.run_times import FIRST_DAY, RunSchedule
 from konductor_core.check.templates import JOB_MAKERS
 from konductor_core.conditions.selections import is_of_run
+from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.sentences import counted
 from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
@@ -25,6 +29,9 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["JobWait", "Selections"]
+
+_MOST_JOBS_PER_RUN: Final = 1_440
+"""The most Jobs of one CronJob and run that are counted: one for each minute of a day."""
 
 
 class JobWait(NamedTuple):
@@ -79,8 +86,9 @@ class Selections:
             replace(step, objects={job.ref: 0}, condition=replace(selector, name=job.ref.name, value=None))
             for job in jobs
         ]
-        if len(selected) < needed:
-            self.gaps[waiter.ref, step.ref] = _gap(waiter, step.ref, labelled, len(selected))
+        count = len(selected) if len(selected) >= needed else sum(_jobs_per_run(each, needed) for each in selected)
+        if count < needed:
+            self.gaps[waiter.ref, step.ref] = _gap(waiter, step.ref, labelled, count)
             if not self._may_have_enough(waiter, step.ref, needed):
                 self.unmet.append((waiter, step.ref))
             return [*steps, step]
@@ -106,6 +114,16 @@ class Selections:
             if selects(selector.name, labels) and (is_run_unknown or _may_be_of_run(job, waiter)):
                 possible.append(job)
         return len(possible) >= needed or any(job.ref.kind == "CronJob" for job in possible)
+
+
+def _jobs_per_run(workload: Workload, most: int) -> int:
+    """Return how many Jobs of one run a workload has, up to `most`. An hourly CronJob may have 24."""
+    if workload.ref.kind == "CronJob":
+        schedule = RunSchedule(*workload.timing)
+        with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # the run recurs, or is invalid
+            for _, run in islice(schedule.starts(FIRST_DAY, step=1), 1):
+                return max(1, len(schedule.times_of(run, min(most, _MOST_JOBS_PER_RUN))))
+    return 1
 
 
 def _gap(waiter: Workload, selector: ObjectRef, labelled: Sequence[Workload], count: int) -> str:

@@ -16,6 +16,7 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
 from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.dated_runs import DatedRun
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping
 
@@ -31,6 +32,7 @@ __all__ = [
     "WITH_REVISIONS",
     "forgotten_failures",
     "of_other_run",
+    "remembers_runs",
     "running_jobs",
     "scaled_to_zero",
     "selected_without_run",
@@ -120,8 +122,11 @@ def running_jobs(search: Search) -> None:
 
 
 def short_histories(search: Search) -> None:
-    """Warn of a selected CronJob whose Jobs may be gone before the pod of the same day is created."""
+    """Warn of a selected CronJob whose Jobs may be gone, and not remembered, when the waiting pod is created."""
+    remembering = {workload.ref for workload in search.pipeline.workloads if remembers_runs(workload)}
     for (waiter, selector), cron_jobs in search.pipeline.selections.cron_jobs.items():
+        if waiter in remembering:
+            continue
         for cron_job in cron_jobs:
             spec = cron_job.document.spec
             ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
@@ -136,6 +141,15 @@ def short_histories(search: Search) -> None:
                     f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
                 )
                 search.pipeline.warnings.append(CheckWarning(cron_job.document, setting, text, subject=waiter.id))
+
+
+def remembers_runs(waiter: Workload) -> bool:
+    """Return whether a workload is a CronJob whose runs never recur, so that deleted Jobs of each run count for it."""
+    if waiter.ref.kind != "CronJob":
+        return False
+    job_spec = mapping(mapping(waiter.document.spec, "jobTemplate"), "spec")
+    pod = KubeObject(mapping(job_spec, "template"))
+    return DatedRun.of(pod.labels, pod.annotations) is not None
 
 
 def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workload]]]:

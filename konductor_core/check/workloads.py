@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from konductor_core.check.documents import Document, Json, items_in
+from konductor_core.check.documents import Document, Json, items_in, mapping_in
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import is_sidecar
 
@@ -62,6 +62,12 @@ class Workload:
     pod_spec: Json = field(default_factory=dict)
     requested: ParsedAnnotations = field(default_factory=ParsedAnnotations)
     """What the annotations of its pods ask of Konductor."""
+
+    @property
+    def timing(self) -> tuple[str, str, str]:
+        """A CronJob's schedule, its time zone, and the annotation of its run."""
+        spec = mapping_in(self.document.body, "spec")
+        return str(spec.get("schedule", "")), str(spec.get("timeZone") or ""), self.run_pattern
 
     @property
     def has_init_work(self) -> bool:

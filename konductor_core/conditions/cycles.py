@@ -14,10 +14,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["CYCLE_ADVICE", "CycleSearch", "gates_to_open"]
-
-CYCLE_ADVICE: Final = "none of them could open; take out one of these conditions"
-"""The end of a message about a cycle in manifests."""
+__all__ = ["CycleSearch", "gates_to_open"]
 
 MOST_GATES: Final = 1_000
 """The search ends after this many gates: chains can be longer than a caller has time for."""

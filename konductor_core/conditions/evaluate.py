@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.observed_states import UNUSED_KEY, ObservedState
 from konductor_core.models import Check
+from konductor_core.models.gate import ABSENT
 from konductor_core.values.identity import GROUP, ObjectRef
-from konductor_core.values.legacy import ABSENT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -95,6 +95,8 @@ class Unmet(NamedTuple):
     """Of a selector: the first Jobs that have failed, or else that are unfinished."""
     has_pods: bool | None = None
     """Of a failed Job: whether pods of it are left. None if that is unknown."""
+    run: str = ""
+    """The run of the Jobs that keep the pod waiting. Empty if there are none, or the pod has no run."""
 
     @property
     def summary(self) -> str:
@@ -382,7 +384,8 @@ def _unmet_object(
     check = replace(check, is_superseded=bool(observed_state and observed_state.is_superseded))
     # For a kind such as Certificate, `about` picks the status condition that the pod waits for.
     summary = observed_state.about(condition.wanted).summary if observed_state else ""
-    return Unmet(check, "failed" if is_hopeless else outlook, summary)
+    job_run = observed_state.run if observed_state and run else ""
+    return Unmet(check, "failed" if is_hopeless else outlook, summary, run=job_run)
 
 
 def _field_state(condition: StatusField, object_state: ObservedState) -> ObservedState:
@@ -437,7 +440,7 @@ def _unmet_selector(
     if remedy:
         check = replace(check, message=f"{check.message}: {remedy}", remedy=remedy)
     named_jobs = tuple(lacking[:NAMED]) if is_home else ()
-    return Unmet(check, "failed" if failed else "pending", summary, named_jobs)
+    return Unmet(check, "failed" if failed else "pending", summary, named_jobs, run=run)
 
 
 def _summary_of_selection(jobs: Mapping[str, ObservedState], failed: Sequence[str], unfinished: Sequence[str]) -> str:

@@ -5,7 +5,8 @@ groups:
 
 - Always: the watches of the cluster, the checks of Redis and of the API, and the HTTP server.
 - Unless Redis is known to belong to another installation: the parts that start pods that need no Redis.
-- While Redis belongs to this installation: the loader of Redis Functions, the heartbeat, and the leader election.
+- While Redis belongs to this installation: the loader of Redis Functions, the heartbeat, the guard of pods' leases,
+  and the leader election.
 - While the replica is the leader, also called *active*: all other parts, such as the reconciliation of objects.
 
 An *object* is a lock, barrier or the like in Redis, and its *resource* is the custom resource in Kubernetes. A
@@ -23,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core import __version__
 from konductor_core.controller.datastore.functions import FunctionLoader
 from konductor_core.controller.datastore.history import HistoryReader
+from konductor_core.controller.datastore.old_clients import OldClientReporter
 from konductor_core.controller.datastore.redis_tls import RedisTls
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.store import RedisStore
@@ -35,8 +37,11 @@ from konductor_core.controller.objects.observed_state_reader import ObservedStat
 from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
 from konductor_core.controller.objects.projection import EVICTS
 from konductor_core.controller.objects.reconcile import Reconciler
+from konductor_core.controller.objects.resource_client import ResourceClient
 from konductor_core.controller.objects.restore import NamespaceRestorer
+from konductor_core.controller.objects.status_writer import StatusWriter
 from konductor_core.controller.objects.sweep import Sweeper, kinds_in_use, refresh, retry
+from konductor_core.controller.objects.unlisted_holders import UnlistedHolderGuard
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.condition_waits import longest_waits
 from konductor_core.controller.observability.dependencies import ApiCheck, RedisCheck
@@ -50,6 +55,7 @@ from konductor_core.controller.pods.arrivals.counting import ArrivalReporter
 from konductor_core.controller.pods.holding.bound_leases import BoundLeaseRestorer
 from konductor_core.controller.pods.holding.holds import HoldManager
 from konductor_core.controller.pods.holding.lease_audit import LeaseAuditor
+from konductor_core.controller.pods.holding.lease_guard import LeaseGuard
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.controller.pods.holding.named_keys import KeyRenewer
 from konductor_core.controller.pods.holding.pulse import ControllerHeartbeat
@@ -64,6 +70,7 @@ from konductor_core.controller.pods.reporting.pod_failures import PodFailureRepo
 from konductor_core.controller.pods.reporting.pod_origins import PodOriginPublisher
 from konductor_core.controller.pods.reporting.redis_outage import RedisOutageReporter
 from konductor_core.controller.pods.reporting.start_progress import StartProgressTracker
+from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
 from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolderChecker
 from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
@@ -155,16 +162,32 @@ class Controller:
         )
         self.api_check = ApiCheck(api, settings.redis.namespace)
         self.error_reporter = ErrorReporter(recorder, self.metrics)
-        self.lost_leases = LostLeaseHandler(cache, api, recorder, self._nodes)
+        self.holder_stopper = HolderStopper(cache, api, recorder)
+        self.lost_leases = LostLeaseHandler(cache, self.holder_stopper, recorder, self._nodes)
         self.bound_leases = BoundLeaseRestorer(cache, self.lost_leases.has_lost)
         obsolete_mirrors = ObsoleteMirrors()
+        resources = ResourceClient(cache, api)
+        self.statuses = StatusWriter(
+            cache, resources, recorder, workers=settings.workers, observe=self.metrics.wrote_status
+        )
+        self.unlisted_holders = UnlistedHolderGuard(
+            cache,
+            api,
+            store,
+            self.error_reporter,
+            has_lost=self.lost_leases.has_lost,
+            has_ended=self.lost_leases.has_ended,
+            statuses=self.statuses,
+        )
+        self.lost_leases.awaits_placeholder = self.unlisted_holders.is_watched
         self.restore = NamespaceRestorer(
             cache,
             store,
             self.error_reporter,
-            degraded=self._note_incomplete_restore,
+            statuses=self.statuses,
             add=add,
             restored=self._namespace_restored,
+            unlisted_holders=self.unlisted_holders,
             bound=self.bound_leases.records,
             obsolete_mirrors=obsolete_mirrors,
         )
@@ -182,7 +205,8 @@ class Controller:
             store,
             history=self.history,
             events=self.events,
-            recorder=recorder,
+            resources=resources,
+            statuses=self.statuses,
             hold_times=self.metrics.hold_times,
             restore=self.restore.restore,
             observe=self._observe_status,
@@ -196,7 +220,8 @@ class Controller:
         )
         self._create_pod_parts()
         self.redis_tls = RedisTls(cache, api, store, self.redis_users.redis_servers, settings)
-        self.functions = FunctionLoader(self._redis, store, cache)
+        self._old_clients = OldClientReporter(self._warn_administrators)
+        self.functions = FunctionLoader(self._redis, store, cache, self._old_clients.note)
         self._create_tenant_parts()
         self.sweep = Sweeper(
             cache, api, store, self.error_reporter, add=self.queue.add_low_priority, interval=settings.resync_ms / 1000
@@ -215,7 +240,7 @@ class Controller:
             self.attempt_cache, api, store, recorder, BlockedLatches(cache, store, recorder, self.metrics)
         )
         self.holds = HoldManager(cache, api, store, self.attempt_cache, self.error_reporter)
-        self.stop_requests = StopRequestHandler(cache, api, recorder)
+        self.stop_requests = StopRequestHandler(cache, self.holder_stopper, recorder)
         self.pod_failures = PodFailureReporter(cache, store, recorder)
         self.start_progress = StartProgressTracker(cache, self.stalls)
         self.pod_origins = PodOriginPublisher(cache, store)
@@ -234,6 +259,7 @@ class Controller:
         )
         self.history.event_handlers.append(self.lost_leases.hear)
         self.lease_audit = LeaseAuditor(cache, store, self.lost_leases)
+        self.lease_guard = LeaseGuard(cache, store)
         self.obstacles = ObstacleReporter(cache, api, store, recorder, self.stalls, nodes=self._nodes)
         self.idle_reports = IdleWorkReporter(cache, self.attempt_cache.living, store)
         self.named_keys = KeyRenewer(cache, store)  # keeps the keys that pods name, such as a run's, from expiring
@@ -265,7 +291,6 @@ class Controller:
             error_reporter=self.error_reporter,
             settings=settings.redis,
             tenancy=settings.tenancy,
-            scripts=settings.script_rights,
         )
 
     async def run(self, http: HttpServer) -> None:
@@ -297,7 +322,9 @@ class Controller:
         """Run the parts that write to Redis, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(keep_running(self.functions.run, "loading functions"))  # an election needs them
+            tasks.create_task(keep_running(self._old_clients.run, "reporting old clients"))
             tasks.create_task(keep_running(self.heartbeat.run, "the pulse"))
+            tasks.create_task(keep_running(self.lease_guard.run, "the guard of leases"))
             tasks.create_task(self.leader.run())
 
     async def before_watch_restarts(self, kind: str, error: WatchEnded) -> None:
@@ -338,7 +365,9 @@ class Controller:
             async with asyncio.TaskGroup() as tasks:
                 for part in (
                     self.queue,
+                    self.statuses,
                     self.restore,
+                    self.unlisted_holders,
                     self.connection_secrets,
                     self.redis_tls,
                     self.quotas,
@@ -355,6 +384,7 @@ class Controller:
                     self.lease_audit,
                     # Pods that must stop:
                     self.stop_requests,
+                    self.holder_stopper,
                     self.unstarted_holders,
                     # Releases and arrivals:
                     self.reclaim,
@@ -486,10 +516,6 @@ class Controller:
         self.metrics.note_keys(key, keys)
         self.scheduling_gates.note_keys(key, keys)
 
-    def _note_incomplete_restore(self, key: ObjectRef, message: str) -> None:
-        """Have the object's next reconciliation write an Event about the state that a restore could not recover."""
-        self.reconciler.degraded[key] = message
-
     def _namespace_restored(self, namespace: str) -> None:
         """Count the data loss, request a sweep, and write again what Redis had stored about the namespace's pods."""
         self.metrics.data_losses.inc()
@@ -501,15 +527,20 @@ class Controller:
         """On the leader, report that Redis has begun or ceased to evict keys.
 
         A sweep updates the status condition `Durable` of all objects. If Redis evicts, the semaphore of the leader
-        election also gets an Event.
+        election also gets an Event, and the namespaces' users get the right to ask how many keys it has evicted.
         """
+        self.redis_users.outdate_all()
         if not self.leader.leads:
             return
         self.sweep.request()
         if warning := self.redis_check.eviction:
-            election_ref = ObjectRef(Kind.SEMAPHORE, self.store.system, CONTROLLER)
-            resource = self.cache.resource(election_ref)
-            await self._recorder.emit(election_ref, resource.uid if resource else "", EVICTS, warning)
+            await self._warn_administrators(EVICTS, warning)
+
+    async def _warn_administrators(self, reason: str, message: str, identity: str = "") -> None:
+        """Write a Warning Event about the whole installation, on the semaphore of the leader election."""
+        election_ref = ObjectRef(Kind.SEMAPHORE, self.store.system, CONTROLLER)
+        resource = self.cache.resource(election_ref)
+        await self._recorder.emit(election_ref, resource.uid if resource else "", reason, message, identity=identity)
 
     def check_all(self) -> None:
         """Request a sweep, if this replica leads. A standby needs none: every new leader begins with a sweep."""
@@ -561,8 +592,8 @@ class Controller:
         return self.metrics.text()
 
     def _backlog(self) -> int:
-        """Return the number of objects that are due. A standby reports 0: it only queues what the leader handles."""
-        return self.queue.backlog() if self.leader.leads else 0
+        """Return the number of objects and statuses that are due. A standby handles none, and reports 0."""
+        return self.queue.backlog() + self.statuses.backlog() if self.leader.leads else 0
 
     def status_document(self) -> dict[str, Any]:
         """Return the answer of `/status`."""

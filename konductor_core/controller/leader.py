@@ -14,8 +14,8 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.controller.datastore.election_semaphore import ElectionSemaphore
 from konductor_core.errors import KonductorError, NotFound, Owned, WaitTimeout
-from konductor_core.handles._async.permits import AsyncSemaphore
 from konductor_core.handles.caller import Caller
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage.keys import ObjectKeys
@@ -60,7 +60,8 @@ class Leader:
     ) -> None:
         # A restarted container takes over the lease of its pod. Outside pods each process has a holder name of its own.
         caller = Caller.of(settings, os.environ.get("POD_NAME") or None)
-        self._semaphore = AsyncSemaphore(store.driver, caller, ObjectKeys(settings.namespace, Kind.SEMAPHORE, name))
+        keys = ObjectKeys(settings.namespace, Kind.SEMAPHORE, name)
+        self._semaphore = ElectionSemaphore(store.driver, caller, keys)
         self._work = work
         self._ttl = ttl
         self._margin = min(EXPIRY_MARGIN_SECONDS, ttl / 5)

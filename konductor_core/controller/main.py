@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from konductor_core import __version__
-from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.controller.settings import (
     DEFAULT_LISTEN,
     DEFAULT_OBJECTS,
@@ -99,13 +98,6 @@ def _setting(name: str, **attributes: Any) -> Callable[[Callable[..., None]], Ca
     type=click.Choice(("isolated", "shared")),
     default="isolated",
     help="Redis user of a namespace: its own, or the controller's.",
-)
-@_setting(
-    "--script-rights",
-    metavar="WHO",
-    default="keep",
-    help="Namespaces that may send Lua scripts, as 0.1.0, build 1 does: keep (those that may now), none, all, or "
-    "names with commas.",
 )
 @_setting(
     "--gate-kinds",
@@ -234,7 +226,6 @@ def _settings(options: dict[str, Any]) -> ControllerSettings:
         resync_ms=resync_ms(options["resync"]),
         workers=options["workers"],
         tenancy=options["tenancy"],
-        script_rights=ScriptRights.parse(options["script_rights"]),
         metrics_objects=options["metrics_objects"],
         gate_kinds=gate_kinds(options["gate_kinds"]),
         redis_policy=options["redis_policy"],

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.api_kinds import GROUP_PATTERN, ApiKind
 from konductor_core.values.durations import MINUTE, SECOND, to_ms
@@ -22,7 +21,6 @@ DEFAULT_RESYNC_MS: Final = 10 * MINUTE
 DEFAULT_OBJECTS: Final = 5_000
 """The default number of objects that one namespace may have."""
 DEFAULT_LISTEN: Final = ":8080"
-DEFAULT_SCRIPT_RIGHTS: Final = ScriptRights()
 GATE_KIND_PATTERN: Final = rf"^[a-z][-a-z0-9]*(\.{GROUP_PATTERN})?$"
 _QUOTA_PATTERN: Final = re.compile(r"(\d{1,15})(%|[kmg]b?)?", re.ASCII)
 _UNITS: Final = {None: 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
@@ -60,7 +58,6 @@ class ControllerSettings:
     """How many objects are reconciled at once."""
     tenancy: Literal["isolated", "shared"] = "isolated"
     """With `isolated`, each namespace has its own Redis user. With `shared`, all use the controller's."""
-    script_rights: ScriptRights = DEFAULT_SCRIPT_RIGHTS
     metrics_objects: int = 1_000
     """How many objects of each kind have metrics of their own."""
     redis_policy: str = ""

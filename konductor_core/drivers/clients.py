@@ -85,7 +85,7 @@ class ClientDescription(NamedTuple):
             kind=kind,
             tls=_shared_context(kind, arguments) if issubclass(kind, _TLS) and not is_fake else None,
             replicas=settings.min_replicas,
-            may_ask_info=arguments.get("username") in {None, "default"},
+            allows_eviction=settings.allow_eviction,
             is_fake=is_fake,
             **self.discovery,
         )

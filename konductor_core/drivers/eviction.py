@@ -5,16 +5,16 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.flows.protocol.steps import Eviction
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from konductor_core.drivers.options import Target
 
-__all__ = ["INFO", "eviction", "info_fields", "is_unchecked", "warn_of_eviction"]
+__all__ = ["eviction", "eviction_in", "info_fields", "warn_of_eviction"]
 
-INFO: Final = ("INFO", "memory")
-
-_CHECKED: Final[set[Target]] = set()
+_WARNED_OF: Final[set[Target]] = set()
 
 
 def info_fields(reply: str) -> dict[str, str]:
@@ -22,25 +22,26 @@ def info_fields(reply: str) -> dict[str, str]:
     return dict(line.split(":", 1) for line in reply.splitlines() if ":" in line and not line.startswith("#"))
 
 
+def eviction_in(fields: Mapping[str, str]) -> Eviction | None:
+    """Return the policy and the count of evicted keys in the fields of INFO, or None if the policy evicts nothing."""
+    policy = fields.get("maxmemory_policy", "noeviction")
+    return None if policy == "noeviction" else Eviction(policy, int(fields.get("evicted_keys", 0)))
+
+
 def eviction(fields: Mapping[str, str]) -> str:
     """Return a warning if the fields of INFO show that the server evicts keys, else an empty string."""
-    policy = fields.get("maxmemory_policy", "noeviction")
-    if policy == "noeviction" or fields.get("maxmemory") == "0":
+    evictions = eviction_in(fields)
+    if evictions is None or fields.get("maxmemory") == "0":
         return ""
     return (
-        f"Redis evicts keys when it is full (maxmemory-policy {policy}), and can then grant a held lock again: "
-        "set maxmemory-policy to noeviction"
+        f"Redis evicts keys when it is full (maxmemory-policy {evictions.policy}), and can then forget a held lock. "
+        "After the first eviction no lock is granted: set maxmemory-policy to noeviction"
     )
 
 
-def is_unchecked(server: Target) -> bool:
-    """Return whether this is the process's first call for `server`, and record the call."""
-    is_new = server not in _CHECKED
-    _CHECKED.add(server)
-    return is_new
-
-
-def warn_of_eviction(reply: str) -> None:
-    """Log a warning if the reply to `INFO` is that of a server that evicts keys."""
-    if text := eviction(info_fields(reply)):
+def warn_of_eviction(server: Target, fields: Mapping[str, str]) -> None:
+    """Log a warning if the fields of INFO are those of a server that evicts keys, once in each process."""
+    text = eviction(fields)
+    if text and server not in _WARNED_OF:
+        _WARNED_OF.add(server)
         logging.getLogger("konductor_core").warning(text)

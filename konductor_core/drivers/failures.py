@@ -29,9 +29,12 @@ __all__ = [
     "NoMasterError",
     "TooLongError",
     "UnacknowledgedError",
+    "UnconfirmedError",
     "for_client",
     "is_demoted",
     "is_full",
+    "is_lasting_refusal",
+    "is_loaded_already",
     "is_lost",
     "is_moving",
     "is_transient",
@@ -56,6 +59,10 @@ class TooLongError(RedisError):
 
 class UnacknowledgedError(exceptions.ResponseError):
     """The master has run a call, but too few replicas have acknowledged it."""
+
+
+class UnconfirmedError(UnacknowledgedError):
+    """No replica has acknowledged a call, and the Sentinels or the cluster do not confirm its master."""
 
 
 class NoMasterError(exceptions.ConnectionError):
@@ -173,6 +180,7 @@ _CODES: Final[dict[type, str]] = {
     exceptions.ReadOnlyError: "READONLY",
     exceptions.TryAgainError: "TRYAGAIN",
     UnacknowledgedError: "NOREPLICAS",
+    UnconfirmedError: "NOREPLICAS",
 }
 """The code of each error class from whose text redis-py removes that first word."""
 
@@ -279,8 +287,8 @@ def _refusal(text: str) -> KonductorError | None:
         case "KEYLIMIT":
             limit = keys_limit(Kind.parse(name.partition("/")[0]))
             return Denied(
-                f"{name} has {limit:,} keys in use, the limit",
-                hint="none is idle: wait until one is released, or lower keyTTL so that results are forgotten sooner",
+                f"{name} has {limit:,} keys, the limit, and none can make room",
+                hint="set or lower its keyTTL so that old keys are forgotten, or delete keys; if all are in use, wait",
             )
     return None
 
@@ -303,8 +311,12 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
         )
     diagnosis = _diagnose(error, text, url)
     if isinstance(error, UnacknowledgedError):
-        hint = "check the replicas, or lower KONDUCTOR_MIN_REPLICAS; a repeated call counts once"
-        diagnosis = _Diagnosis(f"may lose a write in a failover: {text} it", hint, is_transient=True)
+        remedy = "check the replicas, or lower KONDUCTOR_MIN_REPLICAS"
+        if isinstance(error, UnconfirmedError):
+            witnesses = "Sentinels in the URL" if url.topology == "sentinel" else "cluster's masters"
+            remedy = f"bring back a replica, or a majority of the {witnesses}"
+        hint = f"{remedy}; a repeated call counts once"
+        diagnosis = _Diagnosis(f"may lose a write in a failover: {text}", hint, is_transient=True)
     is_login_refused = isinstance(error, AuthenticationError)
     if diagnosis is None and is_login_refused:
         diagnosis = _Diagnosis("refused the user name or password", _PASSWORD)
@@ -438,6 +450,8 @@ _FULL: Final = ("max number of clients reached", "Too many connections", "Too ma
 
 def _code(error: BaseException) -> str:
     """Return the first word of a server's error, such as `READONLY`."""
+    if "WAIT cannot be used with replica" in str(error):  # the master was demoted between a call and its WAIT
+        return "READONLY"
     return _CODES.get(type(error)) or str(error).partition(" ")[0]
 
 
@@ -478,9 +492,22 @@ def is_unsupported(error: object) -> bool:
     )
 
 
+def is_lasting_refusal(error: exceptions.ResponseError) -> bool:
+    """Return whether repeating the refused command would not help, whatever words a managed service has for that."""
+    return not (is_transient(error) or is_demoted(error) or _code(error) == "BUSY")
+
+
 def lacks_functions(error: Exception) -> bool:
     """Return whether the server does not have this release's functions."""
     return "Function not found" in str(error)
+
+
+def is_loaded_already(error: Exception) -> bool:
+    """Return whether `FUNCTION LOAD` was refused because the server has that library, whose name has its version.
+
+    That is no failure. With `REPLACE`, the library would forget when it was last called.
+    """
+    return "already exists" in str(error)
 
 
 def cannot_load(error: Exception) -> bool:

@@ -83,10 +83,10 @@ class Options(NamedTuple):
     """The name to expect in the server's certificate, in place of the host."""
     is_fake: bool = False
     """True for fakeredis."""
-    replicas: int = 0
-    """The number of replicas that must acknowledge grants, renewals and arrivals."""
-    may_ask_info: bool = False
-    """False for a named user, whose denied INFO would be an entry in the server's ACL LOG."""
+    replicas: int | None = None
+    """The number of replicas that must acknowledge grants, renewals and arrivals. None means one, if there is one."""
+    allows_eviction: bool = False
+    """True if a server that has evicted keys may still grant locks."""
 
     @property
     def wait_ms(self) -> int:
@@ -126,7 +126,7 @@ def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> O
         tls=SharedContext(files_of(settings, url), partial(context, settings, url)) if url.tls else None,
         tls_name=url_options.get("ssl_server_name"),
         replicas=settings.min_replicas,
-        may_ask_info=url.username in {None, "default"},
+        allows_eviction=settings.allow_eviction,
     )
 
 

@@ -27,6 +27,8 @@ MAX_DEFAULT_TIMEOUT: Final = 10.0
 """The most seconds of the default call timeout, unless one socket timeout is longer."""
 REUSE_TIMEOUT: Final = 2.0
 """Seconds without a reply after which a reused connection counts as dead."""
+SHORTEST_FAIR_ATTEMPT: Final = 1.0
+"""Seconds that an attempt must have had, for its timeout to count as the cause of a call's failure."""
 
 
 def call_timeout(settings: Settings, socket_timeout: float) -> float:
@@ -56,13 +58,15 @@ class RetryBudget:
     go on for at least `failover_timeout` seconds.
     """
 
-    __slots__ = ("_failed", "_failover_until", "_retries", "_unanswered")
+    __slots__ = ("_earlier_cause", "_failed", "_failover_until", "_retries", "_unanswered")
 
     def __init__(self, retries: int, failover_timeout: float = 0.0) -> None:
         self._failover_until = boottime() + failover_timeout if retries else 0.0
         self._retries = retries
         self._failed = 0
         self._unanswered = 0
+        self._earlier_cause: KonductorError | None = None
+        """The last failure, if the next attempt begins so late that it may time out at a healthy server."""
 
     def pause(self, error: Exception, failure: KonductorError, until: float = inf, *, known: bool = False) -> float:
         """Count a failure, and return the seconds until the next attempt.
@@ -70,6 +74,8 @@ class RetryBudget:
         Raises `failure`, the translation of `error`, if the error is not transient, no retry is left, or the pause
         would reach `until`. After a timeout there is only one more attempt. `known` says that the server has accepted
         this client before. A refused password is then retried, because it may be changing.
+
+        If the deadline has cut the last attempt short, this raises the failure before it, which has the cause.
         """
         self._failed += 1
         self._unanswered += isinstance(error, exceptions.TimeoutError | UnacknowledgedError)
@@ -80,5 +86,10 @@ class RetryBudget:
         pause = 0.0 if self._failed == 1 else backoff
         is_retryable = may_end_soon and is_transient(error)
         if not is_retryable or is_spent or boottime() + pause >= until:
+            if self._earlier_cause and isinstance(error, exceptions.TimeoutError):
+                raise self._earlier_cause from None
             raise failure from None
+        # The first failure may only show that an idle connection was closed.
+        if self._failed > 1 and until - (boottime() + pause) < SHORTEST_FAIR_ATTEMPT:
+            self._earlier_cause = failure
         return pause

@@ -46,8 +46,6 @@ _FOLDERS: Final = {
 if not TYPE_CHECKING:  # a type checker would take any name for one of these
 
     def __getattr__(name: str) -> ModuleType:
-        if name == "scenes":  # the former name of `namespace_snapshots`, whose import warns
-            return import_module(f"{__name__}.scenes")
         if name not in _FOLDERS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         globals()[name] = import_module(f"{__name__}.{_FOLDERS[name]}.{name}")

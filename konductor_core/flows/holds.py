@@ -27,7 +27,6 @@ from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values import legacy
 from konductor_core.values.amounts import leased_object
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import Kind
@@ -199,7 +198,7 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
     except InvalidInput:
         return "give-up"
     keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key if status.spec.keyed else "")
-    hold.memory_ms = status.spec.key_ttl_ms or MEMORY_MS
+    hold.memory_ms = status.spec.effective_key_ttl_ms or MEMORY_MS
     exists = status.key == keys.key
     if not exists or status.epoch != hold.barrier_epoch:
         # A waiter or a failure may have created a deleted key again, so only the history tells.
@@ -214,5 +213,10 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
         yield from count_waiter(keys, hold.holder, request)
         yield from drop_waiter(keys, request)
     # If the hold was last held longer ago than a key lasts, the key may have existed and expired since.
-    last_held_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
+    last_held_ms = max(map(_last_held_ms, hold.seen.values()), default=0)
     return "Deleted" if last_held_ms + hold.memory_ms < status.now_ms else "keep"
+
+
+def _last_held_ms(score: int) -> int:
+    """Return when a hold was last held, from its score in Redis. A superseded hold has a negative score."""
+    return abs(score)

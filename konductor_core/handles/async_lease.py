@@ -98,7 +98,7 @@ def confirms_itself(*, renewing: bool) -> bool:
 class AsyncLease(LeaseBase):
     """Permits of one object that a holder has until its TTL ends. `token` grows with every grant.
 
-    An `async with` block releases it at its end, and raises `LeaseLost` there if it was lost.
+    An `async with` block renews it, releases it at its end, and raises `LeaseLost` there if it was lost.
     """
 
     _driver: AsyncDriver
@@ -116,7 +116,7 @@ class AsyncLease(LeaseBase):
         driver: AsyncDriver,
         hold: LeaseState,  # released programs may pass it by this name
         *,
-        renewing: bool = False,
+        renewing: bool | None = False,
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[AsyncLease], object] | None = None,
@@ -289,6 +289,10 @@ class AsyncLease(LeaseBase):
         if self._timer is not None:
             self._timer.cancel()
 
+    def _renew_from_now_on(self) -> None:
+        if self._renewal is None or self._renewal.is_done:  # else the task that confirms the grant goes on to renew
+            self._start_renewal()
+
     def _start_renewal(self, *, at_once: bool = False) -> None:
         """Start the task that renews the lease or confirms its grant. If neither is needed, only watch the deadline."""
         if (self._renewing or self._state.confirmation) and self._state.ttl_ms and not self._state.reason:
@@ -333,8 +337,12 @@ class AsyncLease(LeaseBase):
         reason = "the task that renewed it has failed"
         try:
             self._watch_deadline()
-            flow = leases.keep_renewed(self._state, at_once=at_once, once=not self._renewing)
+            only_confirms = not self._renewing
+            flow = leases.keep_renewed(self._state, at_once=at_once, once=only_confirms)
             reason = await self._driver.run(flow, stop=renewal.stopped)
+            has_block_begun = only_confirms and self._renewing
+            if has_block_begun and not reason and not renewal.stopped.is_set():
+                self._start_renewal()
         finally:
             if reason and not renewal.stopped.is_set():
                 self._lose(reason, tell=True)
@@ -371,6 +379,7 @@ class AsyncLease(LeaseBase):
 
     async def __aenter__(self) -> Self:
         self._released_early = False
+        self._begin_block()
         return self
 
     @even_if_interrupted
@@ -397,6 +406,11 @@ class _LeaseTask:
     def __init__(self, keep: Callable[[_LeaseTask], Coroutine[Any, Any, None]], name: str) -> None:
         self.stopped = AsyncFlag()
         self._task = asyncio.create_task(keep(self), name=f"konductor-renew-{name}")
+
+    @property
+    def is_done(self) -> bool:
+        """True once the task has ended."""
+        return self._task.done()
 
     def stop(self) -> None:
         """Tell it to stop."""

@@ -21,11 +21,12 @@ from konductor_core.errors import Denied, InvalidInput, quoted
 from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import ExecHolders
 from konductor_core.settings.redis_url import parse_redis_url
-from konductor_core.settings.sharing import SharingPolicy, acquire_name
+from konductor_core.settings.sharing import ScriptPolicy, SharingPolicy, acquire_name
 from konductor_core.values import process
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
 from konductor_core.values.guests import USER_PREFIX, holder_in
+from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole, member_name
 from konductor_core.values.names import check_count, check_holder, check_priority
@@ -64,8 +65,9 @@ class Caller(NamedTuple):
     """The identity and the age of the pod's Job, by which a mutex's `onConflict` compares requests."""
     is_hold: bool = False
     """True if the leases outlast the pod, as with `hold-until`."""
-    sharing: SharingPolicy | None = None
-    """How the client treats other clients that have a lease under the same holder."""
+    sharing: SharingPolicy | ScriptPolicy | None = None
+    """How the client treats other clients that have a lease under the same holder. With a `ScriptPolicy`, it acquires
+    for the script that has called koncli."""
     role: PodRole = PodRole()
     """With `is_hold`: the pod's part among the pods that keep those leases between them."""
     task: str = ""
@@ -236,6 +238,9 @@ class Caller(NamedTuple):
         is_block_of_task = self.task and for_block
         is_own_member = self.client and (named_holder or is_block_of_task)
         client = acquire_name(self.client, request_id) if is_own_member else ""
+        if isinstance(self.sharing, ScriptPolicy):
+            # A leader's loop may repeat `koncli lease acquire`.
+            client = self.sharing.client(request_id, may_repeat=all(keys.kind is Kind.LEASE for keys in objects))
 
         # Keywords would make this call slow, and each acquire makes it.
         return flows.permits.AcquireRequest(
@@ -320,5 +325,5 @@ def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     base = process.base_holder(env)
     former_redis_user = USER_PREFIX + caller.home
     home = process.pod_namespace(env, former_redis_user)
-    sharing = None if caller.sharing is None else caller.sharing._replace(pod_uid=present_owner.uid)
+    sharing = caller.sharing._replace(pod_uid=present_owner.uid) if isinstance(caller.sharing, SharingPolicy) else None
     return caller._replace(owner=present_owner, base=base, shared=process.is_shared(env), home=home, sharing=sharing)

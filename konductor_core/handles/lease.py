@@ -85,8 +85,8 @@ def confirms_itself(*, renewing: bool) -> bool:
 class Lease(LeaseBase):
     """Permits of one object that a holder has until its TTL ends. `token` grows with every grant.
 
-    A `with` block releases it at its end, and raises `LeaseLost` there if it was lost. A forked child can only read it:
-    `renew`, `release` and `lost` raise `NotHolder` there, and the end of the block releases nothing.
+    A `with` block renews it, releases it at its end, and raises `LeaseLost` there if it was lost. A forked child can
+    only read it: `renew`, `release` and `lost` raise `NotHolder` there, and the end of the block releases nothing.
     """
 
     _driver: Driver
@@ -101,7 +101,7 @@ class Lease(LeaseBase):
         driver: Driver,
         hold: LeaseState,  # released programs may pass it by this name
         *,
-        renewing: bool = False,
+        renewing: bool | None = False,
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[Lease], object] | None = None,
@@ -271,6 +271,9 @@ class Lease(LeaseBase):
         if self._renewing or self._renewal is not None:
             self._start_renewal()
 
+    def _renew_from_now_on(self) -> None:
+        self._start_renewal()
+
     def _start_renewal(self, *, at_once: bool = False) -> None:
         """Watch the deadline from now on, and renew the lease if the program has asked for that."""
         state = self._state
@@ -306,7 +309,12 @@ class Lease(LeaseBase):
             sys.excepthook(*sys.exc_info())
 
     def __enter__(self) -> Self:
-        self._released_early = False
+        try:
+            self._released_early = False
+            self._begin_block()
+        except BaseException:  # a signal's exception, after which Python does not call `__exit__`
+            self._end_block()
+            raise
         return self
 
     @even_if_interrupted
@@ -347,7 +355,7 @@ class _Renewal:
         self.ended = Flag()
         """Set when the thread has made its last call."""
         self._thread_starts_at = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
-        self._needs_thread = lease._renewing and self._state.ttl_ms > 0  # noqa: SLF001
+        self._needs_thread = bool(lease._renewing) and self._state.ttl_ms > 0  # noqa: SLF001
         self._has_thread = False
 
     def start(self) -> None:
@@ -374,7 +382,7 @@ class _Renewal:
         due = self._watchdog.check(now)
         if due is None:
             self._lease._expire()  # noqa: SLF001
-        elif self._needs_thread and now >= self._thread_starts_at:
+        elif self._needs_thread and now >= self._thread_starts_at and not self._driver.is_closed:
             self._needs_thread = not spawn(self._renew)
         return due
 

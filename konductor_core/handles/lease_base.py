@@ -54,8 +54,8 @@ class LeaseBase:
     _state: LeaseState
     _early = 0.0
     """The fraction of the TTL that is still left when a lease that cannot be renewed counts as lost."""
-    _renewing = False
-    """True while the lease is to be renewed in the background."""
+    _renewing: bool | None = False
+    """True while the lease is to be renewed in the background. None if that begins with a `with` block."""
     _is_given_up = False
     """True once the program has begun to release it. Nothing renews or watches it then."""
     _has_lapsed = False
@@ -147,6 +147,15 @@ class LeaseBase:
         if ttl is None:
             return None
         return lease_ttl_ms(ttl, endless=not self.ttl_ms or bool(process.owner(os.environ).uid))
+
+    def _begin_block(self) -> None:
+        """Renew the lease from now on, unless that happens already or the program has passed `renew=False`."""
+        if self._renewing is None and self.is_ours:
+            self._renewing = True
+            self._renew_from_now_on()
+
+    def _renew_from_now_on(self) -> None:
+        raise NotImplementedError
 
     def _expire(self) -> None:
         """Set `lost`, because the deadline has passed.

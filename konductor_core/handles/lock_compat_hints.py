@@ -70,7 +70,7 @@ OF_HANDLES: Final = {
 }
 _BLOCKS: Final = {
     Kind.RWMUTEX: "read_guard() or write_guard()",
-    Kind.ONCE: "begin(renew=True), or call run(function)",
+    Kind.ONCE: "begin(), or call run(function)",
     Kind.BARRIER: "arrive_and_wait() without a block",
 }
 """What to use in place of a `with` block, for the kinds whose handles are no context managers."""

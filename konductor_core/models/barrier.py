@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from konductor_core.errors import InvalidInput
+from konductor_core.models.attempts import Repeat, attempt_field, pod_uid_field, pool_field, repeat_list, work_field
 from konductor_core.models.base import (
     Column,
     Model,
@@ -26,7 +27,6 @@ from konductor_core.models.failures import Failure, OnFailure, failure_list, fai
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
 from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -36,7 +36,6 @@ __all__ = ["Arrival", "BarrierPhase", "BarrierSpec", "BarrierStatus"]
 BarrierPhase = Literal["Waiting", "Open", "Failed"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class BarrierSpec(Spec):
     """The spec of a barrier. A `timeout_ms` of None never fails it; a `quorum` of None waits for all arrivals."""
@@ -84,7 +83,6 @@ class BarrierSpec(Spec):
         return self.expected if self.quorum is None else self.quorum
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Arrival(Named, Model):
     """One distinct arrival."""
@@ -92,9 +90,12 @@ class Arrival(Named, Model):
     id: str = field(metadata=text("The arrival ID.") | restored())
     at_ms: int = field(metadata=moment("The time of the arrival.") | restored())
     name: str = field(default="", metadata=named() | restored())
+    attempt: str = field(default="", metadata=attempt_field())
+    pool: str = field(default="", metadata=pool_field())
+    work: str = field(default="", metadata=work_field())
+    pod_uid: str = field(default="", metadata=pod_uid_field())
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BarrierStatus(Status):
     """A snapshot of one barrier. `cycle` and `last_opened_cycle` are None unless it is cyclic."""
@@ -129,6 +130,7 @@ class BarrierStatus(Status):
     )
     arrivals_total: int = field(metadata=count("The number of arrivals, listed or not."))
     arrivals: tuple[Arrival, ...] = field(default=(), metadata=items("The arrivals.", Arrival))
+    repeated: tuple[Repeat, ...] = field(default=(), metadata=repeat_list())
     missing: tuple[Missing, ...] = field(
         default=(), metadata=items("The Jobs and pods that are expected to arrive, and have not yet.", Missing)
     )

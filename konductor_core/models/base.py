@@ -325,7 +325,7 @@ class Checked(Model):
 class Spec(Checked):
     """The base of all specs.
 
-    A `keyed` object has a state of its own for each key. Its `key_ttl_ms` is that of its kind unless given.
+    A `keyed` object has a state of its own for each key. Its `key_ttl_ms` is None unless a user has written it.
     """
 
     kind: ClassVar[Kind]
@@ -347,8 +347,9 @@ class Spec(Checked):
         default=None,
         kw_only=True,
         metadata=duration(
-            "A key is forgotten this long after its last use. The default is 1h for semaphores, locks and leases; "
-            "otherwise 168h.",
+            "A key is forgotten this long after its last use. Without it, the finished keys of a Once and the keys of "
+            "a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for semaphores, "
+            "locks and leases; otherwise 168h.",
             minimum_ms=1_000,
             name="keyTTL",
         ),
@@ -358,8 +359,24 @@ class Spec(Checked):
         Checked.__post_init__(self)
         if self.key_ttl_ms is not None and not self.keyed:
             raise InvalidInput("keyTTL is for keyed objects only: set keyed, or leave keyTTL out")
-        if self.keyed and self.key_ttl_ms is None:
-            object.__setattr__(self, "key_ttl_ms", OPENING_KEY_TTL if self.kind.opens else KEY_TTL)
+
+    @property
+    def effective_key_ttl_ms(self) -> int | None:
+        """How long an unused key stays unless `keeps_keys` covers it: `keyTTL` or its default. None without keys."""
+        if not self.keyed:
+            return None
+        return self.key_ttl_ms or (OPENING_KEY_TTL if self.kind.opens else KEY_TTL)
+
+    @property
+    def keeps_keys(self) -> bool:
+        """True if keys with a result never expire: see `keyTTL`."""
+        # Redis decides this by the same rule, in lua/lib/lasting_keys.lua.
+        return self.keyed and self.key_ttl_ms is None and self._needs_its_past
+
+    @property
+    def _needs_its_past(self) -> bool:
+        """True if an object that lost its state while idle would give a wrong result."""
+        return False
 
     def of_key(self, key: str) -> Self:  # noqa: ARG002 - a semaphore has overrides
         """Return the spec that a key has."""

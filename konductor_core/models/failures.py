@@ -7,22 +7,31 @@ Work is *superseded* if it is skipped or cancelled in favour of other work, beca
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from konductor_core.errors import Superseded
 from konductor_core.models.base import Model, choice, count, flag, internal, items, moment, text
 from konductor_core.models.objects import Named, named
 from konductor_core.models.storing import restored
 from konductor_core.values.holds import HoldEnd
-from konductor_core.values.pickles import loads_earlier_pickles
 
-__all__ = ["Failure", "OnFailure", "command_line", "failure_list", "failure_policy", "superseded_flag"]
+__all__ = [
+    "Failure",
+    "OnFailure",
+    "blames",
+    "command_line",
+    "failure_facts",
+    "failure_list",
+    "failure_policy",
+    "superseded_flag",
+]
 
 OnFailure = Literal["Wait", "Fail"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure(Named, Model):
     """A participant whose last attempt has failed."""
@@ -141,7 +150,7 @@ def command_line(*words: str) -> str:
 
 
 def failure_policy() -> dict[str, Any]:
-    """Describe the field `onFailure` of a spec. The API server must not default it: earlier releases refuse it."""
+    """Describe the field `onFailure` of a spec. The API server adds no default, so a stored spec may lack it."""
     description = "If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits."
     return choice(description, "Wait", "Fail", sparse=True)
 
@@ -155,3 +164,19 @@ def superseded_flag() -> dict[str, Any]:
     """Describe the field `isSuperseded` of a status."""
     description = "True if it has failed or cannot open, only because of superseded work."
     return flag(description, sparse=True) | restored("superseded")
+
+
+def failure_facts(reason: str) -> dict[str, Any]:
+    """Return the fields of a `Failure` that its `reason` shows, for a stored failure that lacks them."""
+    exited = re.search(r"exited with code (\d+)", reason)
+    has_lost_in_wait = re.search(rf"konductor-acquire exited with code {Superseded.exit_code}\b", reason)
+    return {
+        "exit_code": int(exited[1]) if exited else 0,
+        "is_superseded": bool(has_lost_in_wait) or "(Superseded)" in reason,
+        "short_reason": re.sub(r", job/\S+ ended with .*", "", reason),
+    }
+
+
+def blames(reason: str | None, participant: str) -> bool:
+    """Return whether the stored reason of a failed barrier or wait group names the failure of this participant."""
+    return any(f"{participant} {outcome}" in (reason or "") for outcome in ("has failed", "was superseded"))

@@ -42,10 +42,10 @@ from konductor_core.values.api_kinds import GROUP_PATTERN, QUALIFIED_PATTERN, VE
 from konductor_core.values.durations import UNATTENDED_AFTER
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.names import check_key, check_name, join_key, split_key
-from konductor_core.values.pickles import loads_earlier_pickles
 from konductor_core.values.references import ends_with_time, log_typo
 
 __all__ = [
+    "ABSENT",
     "AMOUNTS",
     "REPLICATED",
     "STATES",
@@ -57,6 +57,7 @@ __all__ = [
     "GateSpec",
     "GateStatus",
     "GateVerdict",
+    "observed_state",
 ]
 
 GatePhase = Literal["Waiting", "Open", "Closed", "Failed"]
@@ -244,7 +245,6 @@ def _state_rules() -> tuple[Rule, ...]:
     )
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Condition(Checked):
     """A requirement on one object: its state, or an amount of what its kind counts.
@@ -441,7 +441,6 @@ def _read_conditions(stored_json: str) -> tuple[Condition, ...]:
     return tuple(Condition.from_dict(item) if "kind" in item else Condition(**item) for item in json.loads(stored_json))
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class GateSpec(Spec):
     """The spec of a gate. Without conditions it can only be opened manually; a `timeout_ms` of None never fails it."""
@@ -481,7 +480,6 @@ class GateSpec(Spec):
         return sha256("".join(sorted(meanings)).encode()).hexdigest()[:16]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Check(Model):
     """The state of one condition at the last evaluation."""
@@ -498,7 +496,7 @@ class Check(Model):
         default="", metadata=text("What to do if the object's kind cannot be read.", sparse=True), kw_only=True
     )
     is_superseded: bool = field(default=False, metadata=internal(), kw_only=True)
-    """True if superseded work keeps it from being met. Earlier releases refuse a stored check with more fields."""
+    """True if superseded work keeps it from being met. Redis stores this beside the checks, by their indexes."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -506,7 +504,18 @@ class Check(Model):
         return ObjectRef(self.type, self.namespace, self.name, self.key or "")
 
 
-@loads_earlier_pickles
+ABSENT: Final = "does not exist"
+"""The state in the message of a `Check` whose object is missing."""
+
+
+def observed_state(message: str) -> str:
+    """Return the state in the message of a `Check`: `Failed` for `Failed, 0/1 completions`.
+
+    A stored check has no field for the state of its object.
+    """
+    return message.partition(", ")[0]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GateStatus(Status):
     """A snapshot of one gate. The phase is the manual override if there is one, else the verdict."""

@@ -19,7 +19,7 @@ HoldOutcome = Literal["Opened", "Failed", "Deleted", "JobEnded", "Unknown"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HoldStep(Model):
-    """Work that has joined a hold. A step without a name stands for pods of 0.2.0."""
+    """Work that has joined a hold. A step without a name stands for earlier pods whose work is not recorded."""
 
     job: str = field(default="", metadata=text("The Job of its first attempt, if it has one.", sparse=True))
     name: str = field(default="", metadata=text("The name that its attempts share: of a Job, arrival or pod."))

@@ -9,7 +9,6 @@ from konductor_core.models.base import Column, Shape, count, nested_spec
 from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -19,7 +18,6 @@ __all__ = ["LeasePhase", "LeaseSpec", "LeaseStatus"]
 LeasePhase = Literal["Available", "Held", "Paused"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class LeaseSpec(LimitedLockSpec):
     """The spec of a lease object, which has one holder at a time."""
@@ -36,7 +34,6 @@ class LeaseSpec(LimitedLockSpec):
     }
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseStatus(PermitStatus):
     """A snapshot of one lease object."""

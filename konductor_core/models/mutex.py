@@ -8,17 +8,14 @@ from typing import Any, ClassVar, Literal, get_args
 from konductor_core.models.base import Column, Model, choice, flag, items, moment, nested_spec, text
 from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.models.storing import restored, stored
-from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
-__all__ = ["Competitor", "MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
+__all__ = ["Competitor", "MutexPhase", "MutexSpec", "MutexStatus", "OnConflict", "exact_ms"]
 
 MutexPhase = Literal["Unlocked", "Locked", "Paused"]
 OnConflict = Literal["Queue", "Skip", "KeepNewest", "Replace"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class MutexSpec(LimitedLockSpec):
     """The spec of a mutex, which has one holder at a time."""
@@ -38,6 +35,10 @@ class MutexSpec(LimitedLockSpec):
         | stored("conflict"),
     )
 
+    @property
+    def _needs_its_past(self) -> bool:
+        return self.on_conflict in {"KeepNewest", "Replace"}  # old work would follow newer work
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Competitor(Model):
@@ -49,7 +50,6 @@ class Competitor(Model):
     winner: str = field(default="", metadata=text("The holder that has ended its request.", sparse=True) | restored())
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MutexStatus(PermitStatus):
     """A snapshot of one mutex."""
@@ -88,7 +88,7 @@ class MutexStatus(PermitStatus):
             return False
         # A hold that has competed before keeps the time that it had then.
         time_ms = next((known.time_ms for known in self.competitors if known.name == hold and known.time_ms), time_ms)
-        return time_ms > 0 and legacy.latest_possible_ms(time_ms) < (self.newest_ms or 0)
+        return time_ms > 0 and _latest_possible_ms(time_ms) < (self.newest_ms or 0)
 
     @property
     def phase(self) -> MutexPhase:
@@ -100,3 +100,16 @@ class MutexStatus(PermitStatus):
     def _summary(self) -> dict[str, Any]:
         owner = {"holder": self.first.holder, "token": self.first.token} if self.first else {}
         return {"phase": self.phase, **owner, "waiting": self.waiting}
+
+
+def _latest_possible_ms(time_ms: int) -> int:
+    """Return the latest moment that the time of a request may stand for.
+
+    Kubernetes has only seconds, and Redis stores no precision with a time. So a whole second stands for all of it.
+    """
+    return time_ms if time_ms % 1000 else time_ms + 999
+
+
+def exact_ms(time_ms: int) -> int:
+    """Return the time of a request for a mutex, moved by 1 ms if it would otherwise be taken for a whole second."""
+    return time_ms if time_ms % 1000 else time_ms + 1

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from konductor_core.models.base import Column, Model, count, duration, internal, mapping, moment, slot_names, text
 from konductor_core.models.storing import restored
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -77,7 +76,6 @@ class Status(Model):
         return {}
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listener(Model):
     """A waiter that listens until an object opens, and stands in no queue."""
@@ -119,7 +117,6 @@ class Missing(Named, Model):
     name: str = field(default="", metadata=named())
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event(Model):
     """One entry of an object's bounded history, in the server's order of `id`."""

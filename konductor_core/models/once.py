@@ -10,14 +10,12 @@ from konductor_core.models.objects import Listener
 from konductor_core.models.permits import LockSpec, PermitStatus
 from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 __all__ = ["OncePhase", "OnceSpec", "OnceStatus"]
 
 OncePhase = Literal["Pending", "Running", "Done"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class OnceSpec(LockSpec):
     """The spec of a once: the default TTL of the lease to run it."""
@@ -25,8 +23,11 @@ class OnceSpec(LockSpec):
     kind: ClassVar[Kind] = Kind.ONCE
     about: ClassVar[str] = "A task that is done once: one pod runs it, and all others wait until it is done."
 
+    @property
+    def _needs_its_past(self) -> bool:
+        return True  # the task would run again
 
-@loads_earlier_pickles
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OnceStatus(PermitStatus):
     """A snapshot of one once; `executor` is its present runner, or the one that completed it."""

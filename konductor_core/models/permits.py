@@ -25,7 +25,6 @@ from konductor_core.models.pauses import Pause
 from konductor_core.models.storing import restored, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS, SECOND
 from konductor_core.values.names import PRIORITY_MAX
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -90,7 +89,6 @@ class LeaseMember(Model):
     client: str = field(default="", metadata=text("The ID of the client, unless it is the pod itself.", sparse=True))
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder(Model):
     """One lease. An `expires_ms` of None never expires. A `pending` one is not confirmed by its waiter yet."""
@@ -150,7 +148,6 @@ class Holder(Model):
         return (LeaseMember(pod=self.pod, uid=self.uid, node=self.node, client=self.client),)
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Waiter(Model):
     """One queued request; `position` 1 is the head."""
@@ -184,7 +181,6 @@ class NamespaceUse(Model):
     waiting: int = field(metadata=count("The number of its queued requests."))
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PermitStatus(Status):
     """A snapshot of an object that grants permits."""

@@ -9,14 +9,12 @@ from konductor_core.models.base import Column, nested_spec
 from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.values.amounts import MODE_PERMITS
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 __all__ = ["RWMutexPhase", "RWMutexSpec", "RWMutexStatus"]
 
 RWMutexPhase = Literal["Unlocked", "ReadLocked", "WriteLocked", "Paused"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class RWMutexSpec(LimitedLockSpec):
     """The spec of an RWMutex. Each reader holds one permit, a writer all of them."""
@@ -26,7 +24,6 @@ class RWMutexSpec(LimitedLockSpec):
     permits: ClassVar[int] = MODE_PERMITS["write"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RWMutexStatus(PermitStatus):
     """A snapshot of one RWMutex."""

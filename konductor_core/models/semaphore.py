@@ -27,7 +27,6 @@ from konductor_core.models.storing import Codec, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX, check_key, join_key, unescaped
-from konductor_core.values.pickles import loads_earlier_pickles
 from konductor_core.values.slots import slot_warnings
 
 __all__ = ["Override", "SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
@@ -87,7 +86,6 @@ def _parse_overrides(words: str) -> tuple[Override, ...]:
 _OVERRIDES: Final = Codec(lambda overrides: "".join(f" {override}" for override in overrides), _parse_overrides)
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class SemaphoreSpec(Spec):
     """The spec of a semaphore. Without permits it grants nothing. With a `ttl_ms` of 0 leases never expire.
@@ -186,7 +184,6 @@ class SemaphoreSpec(Spec):
         return replace(self, permits=permits, overrides=()) if key and self.overrides else self
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SemaphoreStatus(PermitStatus):
     """A snapshot of one semaphore; `in_use` is derived from the live leases, never counted by itself."""

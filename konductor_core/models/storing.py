@@ -24,6 +24,9 @@ Record: TypeAlias = dict[str, str | int]
 """Names and values, as the Redis Functions take and return them."""
 M = TypeVar("M", bound=Model)
 
+DEFAULT_KEY_TTL: Final = "defaultkeyttl"
+"""The field that repeats `keyttl` if no user has written that value. Every keyed object has `keyttl` in Redis."""
+
 
 class Codec(NamedTuple):
     """Turns the value of a field into its text in Redis, and back."""
@@ -108,7 +111,17 @@ def encode_spec(spec: Spec) -> Record:
         shape = shape_of(field)
         is_default_choice = shape.form == "choice" and shape.sparse and value == field.default
         record[name] = unset if value is None or is_default_choice else codec.encode(value)
+    if spec.effective_key_ttl_ms and spec.key_ttl_ms is None:
+        record["keyttl"] = record[DEFAULT_KEY_TTL] = spec.effective_key_ttl_ms
     return record
+
+
+def decode_spec(model: type[Spec], record: Mapping[str, Any]) -> Spec:
+    """Return the spec in the hash of an object."""
+    key_ttl = record.get("keyttl")
+    # The previous release changes only `keyttl`, so a default that differs from it is outdated.
+    is_written = key_ttl and key_ttl != record.get(DEFAULT_KEY_TTL)
+    return decoder(model)(record if is_written else {**record, "keyttl": None}, keyed=bool(key_ttl))
 
 
 def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:

@@ -62,10 +62,20 @@ _PROOF: Final = {
     "properties": {
         "kind": {
             **_text("The kind of the owner."),
-            "enum": ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ControllerRevision", "Job", "Pod"],
+            "enum": [
+                "Deployment",
+                "StatefulSet",
+                "DaemonSet",
+                "ReplicaSet",
+                "ControllerRevision",
+                "Job",
+                "Pod",
+                "CronJob",
+            ],
         },
         "witness": _text("The ID under which outcomes name the owner."),
         "jobs": _texts("The uids of further Jobs whose outcomes count."),
+        "since": {**_text("When the CronJob's own Job of the run had last succeeded."), "format": "date-time"},
     },
 }
 _SPEC: Final = {

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Literal
 
+from konductor_core.models.attempts import Repeat, attempt_field, pool_field, repeat_list, work_field
 from konductor_core.models.base import (
     Column,
     Model,
@@ -24,7 +25,6 @@ from konductor_core.models.objects import Listener, Missing, Named, Status, name
 from konductor_core.models.storing import restored
 from konductor_core.values.durations import DURATION_PATTERN
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -34,7 +34,6 @@ __all__ = ["Member", "WaitGroupPhase", "WaitGroupSpec", "WaitGroupStatus"]
 WaitGroupPhase = Literal["Idle", "Waiting", "Done", "Failed"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class WaitGroupSpec(Spec):
     """The spec of a wait group. Members are added and marked done by pods."""
@@ -54,7 +53,6 @@ class WaitGroupSpec(Spec):
     on_failure: OnFailure = field(default="Wait", kw_only=True, metadata=failure_policy())
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Member(Named, Model):
     """A named member."""
@@ -62,9 +60,11 @@ class Member(Named, Model):
     id: str = field(metadata=text("The ID of the member.") | restored())
     at_ms: int = field(metadata=moment("The time at which it was added, or was done.") | restored())
     name: str = field(default="", metadata=named() | restored())
+    attempt: str = field(default="", metadata=attempt_field())
+    pool: str = field(default="", metadata=pool_field())
+    work: str = field(default="", metadata=work_field())
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WaitGroupStatus(Status):
     """A snapshot of one wait group. A round ends each time the counter reaches zero."""
@@ -109,6 +109,7 @@ class WaitGroupStatus(Status):
     finished_total: int = field(metadata=count("The number of named members that are done."))
     members_total: int = field(metadata=count("The number of named members that are not done, listed or not."))
     members: tuple[Member, ...] = field(default=(), metadata=items("The named members that are not done.", Member))
+    repeated: tuple[Repeat, ...] = field(default=(), metadata=repeat_list())
     missing: tuple[Missing, ...] = field(
         default=(),
         metadata=items("The Jobs and pods that are expected to finish, and have not yet.", Missing),

@@ -169,8 +169,8 @@ class Annotation(StrEnum):
             "The pod takes a permit of this [semaphore](semaphore.md) before its app containers start, and "
             "releases the permit when the pod ends. Write `warehouse=2` for two permits.\n\n"
             "A pod gets all the locks and permits in its `acquire-*` annotations together, and holds none of them "
-            "while it waits. Your init containers run before that, unless you list them in "
-            "[`acquire-for`](#acquire-for)."
+            "while it waits. A pod that takes only semaphores and has init containers must say in "
+            "[`acquire-for`](#acquire-for) whether those need the permits."
         ),
         "load-concurrency, warehouse=2",
     )
@@ -178,8 +178,8 @@ class Annotation(StrEnum):
         "acquire-lease",
         "names, several with commas",
         (
-            "The pod acquires this [Lease](lease.md) before its app containers start, and releases the Lease when "
-            "the pod ends.\n\n"
+            "The pod acquires this [Lease](lease.md) before its init containers and its app start, and releases the "
+            "Lease when the pod ends.\n\n"
             "Use `acquire-lease` for a Job, or for a single replica with the strategy `Recreate`. With several "
             "replicas, the standbys never become ready, so the rollout never completes. [Elect a "
             "leader](tasks/elect-a-leader.md) with `koncli exec --lease` instead."
@@ -190,9 +190,8 @@ class Annotation(StrEnum):
         "acquire-mutex",
         "names, several with commas",
         (
-            "The pod locks this [mutex](mutex.md) before its app containers start, and unlocks the mutex when the "
-            "pod ends. Your init containers run without the lock, unless you list them in "
-            "[`acquire-for`](#acquire-for)."
+            "The pod locks this [mutex](mutex.md) before its init containers and its app start, and unlocks the "
+            "mutex when the pod ends. To lock only some containers, list them in [`acquire-for`](#acquire-for)."
         ),
         "schema-migration",
     )
@@ -200,8 +199,8 @@ class Annotation(StrEnum):
         "acquire-rwmutex",
         "`name=read` or `name=write`, several with commas; `name` alone means `write`",
         (
-            "The pod locks this [RWMutex](rwmutex.md) for reading or writing before its app containers start, and "
-            "unlocks the RWMutex when the pod ends."
+            "The pod locks this [RWMutex](rwmutex.md) for reading or writing before its init containers and its "
+            "app start, and unlocks the RWMutex when the pod ends."
         ),
         "warehouse=read",
     )
@@ -213,10 +212,15 @@ class Annotation(StrEnum):
             "acquires its locks before `migrate` starts, and releases them when `migrate` has succeeded. Your app "
             "then runs without the locks.\n\n"
             "If you list several containers, the locks last from the first to the last. If the list includes an "
-            "app container, the locks last until the pod ends. `*` covers all containers except those in "
-            "`init-first`.\n\n"
-            "With `acquire-for`, Konductor deletes a pod that loses its lock, unless you set [`on-lost`](#on-lost) "
-            "to something else."
+            "app container, the locks last until the pod ends. So name only your app to run the init containers "
+            "without the locks. `*` covers all containers except those in `init-first`.\n\n"
+            "By default, a pod with a Mutex, RWMutex or Lease holds its locks from its first init container until it "
+            "ends, and the webhook writes that value into the pod. These init containers run before the locks if they "
+            "come first: native sidecars, those of service meshes, Argo Workflows and Tekton, those in `init-first`, "
+            "and those that only wait with koncli.\n\n"
+            "A workload that takes only semaphores and has any other init container needs `acquire-for`, and is "
+            "refused without it. Such a container may do the work that the semaphore limits, or may wait for other "
+            "pods, from which it would then keep a permit."
         ),
         "migrate",
     )
@@ -244,9 +248,10 @@ class Annotation(StrEnum):
         "ttl",
         "a duration, at least 15s",
         (
-            "How long the pod's locks and permits last without a renewal. If the pod's node is lost, other pods "
-            "get them after this time. The sidecar renews them three times in each TTL. The default is the `ttl` "
-            "of the semaphore or lock."
+            "Lets other pods take over the pod's locks and permits when its sidecar has not renewed them for this "
+            "time, as after the loss of its node. If that node is only cut off, the pod "
+            "[works on beside the next holder](expiry.md#take-over-by-expiry). Without this annotation, a pod keeps "
+            "its locks until it has stopped. The sidecar renews three times in each TTL."
         ),
         "30s",
     )
@@ -382,17 +387,16 @@ class Annotation(StrEnum):
     )
     ON_LOST = (
         "on-lost",
-        "`continue` (default), `signal` or `delete-pod` (default with `acquire-for`)",
+        "`delete-pod` (default), `signal` or `continue`",
         (
-            "Chooses what happens when a running pod loses a lock or permit, for example because the lock has "
-            "expired. With `continue`, Konductor only reports the loss. With `delete-pod`, the controller deletes "
-            "the pod.\n\n"
-            "With `signal`, the sidecar sends SIGTERM to the pod's processes. For that, all containers need the "
-            "same explicit `runAsUser`, other than root. "
-            "Konductor also deletes the pod if Kubernetes would restart its containers, "
-            "or if the sidecar is down.\n\n"
-            "If the pod's node is cut off from the cluster, only `signal` stops your app. A deletion does not "
-            "reach that node, so the app would keep running beside the next holder of the lock."
+            "Chooses what happens when a running pod [loses a lock](expiry.md#a-pod-can-outlive-its-lock) or permit, "
+            "as by `force-release`. With `delete-pod`, the controller stops the pod: a Job's pod fails and keeps its "
+            "log, and any other pod is deleted. With `continue`, Konductor only reports the loss. The webhook writes "
+            "the default into each new pod.\n\n"
+            "With `signal`, the sidecar sends SIGTERM to the pod's processes, also when it has not reached Redis for "
+            "a whole TTL. For that, all containers need the same explicit `runAsUser`, other than root. The "
+            "controller also stops the pod if Kubernetes would restart its containers, or if the sidecar is down.\n\n"
+            "If the pod's node is cut off from the cluster, only `signal` stops your app."
         ),
         "signal",
     )
@@ -461,17 +465,19 @@ class Annotation(StrEnum):
         "names of containers, several with commas; `*` or `none`",
         (
             "Names your containers that get the connection to Redis, which `koncli` and the library need. By "
-            "default, all containers get the connection, unless an administrator has restricted that with the "
-            "chart value `webhook.connect`. "
-            'A pod with only `wait-for`, or with `sidecar: "false"`, gets the connection only through `connect` or '
-            "its namespace's label."
+            "default, only containers whose image, command, arguments or variables name koncli or Konductor get the "
+            "connection. So name a container here if it runs `./run.sh` or `python app.py`, or calls koncli only in a "
+            "probe or hook. [Who gets the password](security.md#who-gets-the-password) has the exceptions."
         ),
         "load, report",
     )
     IMAGE = (
         "image",
         "an image",
-        "The image of the containers that Konductor adds.",
+        (
+            "The image of the containers that Konductor adds, such as a mirror of `konductor-slim`. It must be of the "
+            "webhook's release, or of the release before it."
+        ),
         "registry.example/konductor-slim:1.0",
     )
     IMAGE_PULL_POLICY = (
@@ -566,7 +572,7 @@ ENABLED_LABEL: Final = f"{PREFIX}enabled"
 """Label of a namespace: `true` gives all its pods the connection, `false` disables Konductor in it."""
 
 WORK: Final = f"arrival.{GROUP}/work"
-"""Annotation by the webhook: the name that all attempts at a pod's work share. Earlier releases ignore its prefix."""
+"""Annotation by the webhook: the name that all attempts at a pod's work share."""
 
 POOL: Final = f"arrival.{GROUP}/pool"
 """Annotation by the webhook, of the pods of a Job that has several completions and no index."""

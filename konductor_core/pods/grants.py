@@ -29,7 +29,7 @@ __all__ = [
 ]
 
 GRANT_PREFIX: Final = f"grant.{GROUP}/"
-"""The prefix of those annotations. Earlier releases ignore annotations with this prefix."""
+"""The prefix of those annotations."""
 RELEASED: Final = f"{GRANT_PREFIX}released"
 """Annotation by the controller: the pod with `early-release: ready` has been ready, so its grants no longer count."""
 _NUMBER_LIMIT: Final = 2**52

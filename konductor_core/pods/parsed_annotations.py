@@ -306,7 +306,11 @@ def _container_names(values: AnnotationValues, annotation: Annotation, *keywords
 
 
 def _on_lost(values: AnnotationValues) -> OnLost:
-    """Return the value of `on-lost`, whose default depends on `acquire-for`."""
+    """Return the value of `on-lost`.
+
+    The webhook writes the default, `delete-pod`, into each new pod. A stored pod without the annotation is of format 10
+    or earlier, in which its absence means `continue` unless the pod has `acquire-for`.
+    """
     if Annotation.ACQUIRE_FOR in values and Annotation.ON_LOST not in values:
         # The kubelet repeats a failed init container, but not the acquire before it. After the loss of a lease, such a
         # container would run again without the lock.

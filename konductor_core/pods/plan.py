@@ -1,7 +1,7 @@
 """Makes the plan of a pod: its steps in their order, the containers that its locks cover, and who keeps its leases.
 
 The webhook turns the plan into a scheduling gate and init containers. `koncli check`, local runs and the controller
-read the same plan. An admitted pod may have the init containers of an earlier release, so the controller takes those
+read the same plan. An admitted pod may have its init containers in another order, so the controller takes those
 from the pod's spec, and makes the plan from the annotations that the webhook has recorded. Does no I/O.
 """
 

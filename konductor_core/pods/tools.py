@@ -1,4 +1,4 @@
-"""Recognises the pods of Airflow, Argo Workflows, Dagster and Tekton by their labels, and warns of their pitfalls.
+"""Recognises the pods of Airflow, Argo Workflows, Dagster and Tekton by their labels, and finds their pitfalls.
 
 A pod *arrives* when a barrier or wait group counts it. `requested` is the pod's parsed annotations.
 """
@@ -14,8 +14,9 @@ if TYPE_CHECKING:
     from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.pods.plan import Plan
     from konductor_core.values.kube_objects import KubePod
+    from konductor_core.values.shapes import Json
 
-__all__ = ["exit_code_warning", "has_tool_init", "results_warning"]
+__all__ = ["exit_code_warning", "has_tool_init", "is_tool_container", "results_warning"]
 
 POD_MESSAGE_BYTES: Final = 12 * 1024
 CONTAINER_MESSAGE_BYTES: Final = 4 * 1024
@@ -26,7 +27,10 @@ _DAGSTER_FAILS_POD: Final = re.compile(r'"set_exit_code_on_failure":\s*true')
 
 
 def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
-    """Return a warning if a pod arrives on success, although its tool exits with 0 after failed work too. Else ""."""
+    """Return a warning if a pod arrives on success, although its tool exits with 0 after failed work too. Else "".
+
+    The webhook refuses a new pod or workload with this text. Pods of a workload that exists already get an Event.
+    """
     # With `arrive-on: completion`, only the last try arrives after a failure.
     is_earlier_try = requested.arrive_on == "completion" and not requested.is_last_try
     needs_success = requested.arrive_on == "success" or is_earlier_try
@@ -50,6 +54,13 @@ def exit_code_warning(pod: KubePod, requested: ParsedAnnotations) -> str:
 def has_tool_init(pod: KubePod) -> bool:
     """Return whether a pod's init containers are those with which Tekton or Argo Workflows prepares every pod."""
     return "tekton.dev/taskRun" in pod.labels or "workflows.argoproj.io/workflow" in pod.labels
+
+
+def is_tool_container(pod: KubePod, init_container: Json) -> bool:
+    """Return whether Tekton or Argo Workflows has added an init container. A Tekton task cannot have others."""
+    if "workflows.argoproj.io/workflow" in pod.labels:
+        return init_container.get("name") == "init"
+    return "tekton.dev/taskRun" in pod.labels
 
 
 def results_warning(injected: KubePod, plan: Plan) -> str:

@@ -35,6 +35,8 @@ _VARIABLE: Final = re.compile(r"\$\(([^()]*)(\)?)")
 _SCHEDULED: Final = re.compile(r"scheduled(?:([-+])([^:]*))?:(.*)", re.DOTALL)
 """Matches the content of `$(scheduled…)`: the sign of the shift, the shift, and the time format."""
 _FORMAT: Final = re.compile(r"(?:[^%]|%[YmdHMSjGVuy])+")
+_FORMAT_PART: Final = re.compile(r"%(.)|([^%]+)")
+"""Matches the letter of a directive in a time format, or the text between two directives."""
 _BEFORE_KEY: Final = re.compile(r"[^/:=]*/(?:[^:]*/)?[^:=]*")
 """The part of an entry that a variable may follow: a name, a slash, and perhaps a part of the key."""
 
@@ -89,6 +91,27 @@ class Variables:
     def value_of(self, annotation: Annotation) -> str:
         """Return one of the pod's annotations with values in place of variables. Raises `InvalidInput`."""
         return self._replace(annotation, AnnotationValues(self.annotations)[annotation])
+
+    def run_parts(self) -> list[str | tuple[timedelta, str]]:
+        """Return the pod's run for any scheduled time, in parts. Raises `InvalidInput`.
+
+        A part is a text, or stands for one number of the time: the shift of its variable, and its directive's letter.
+        """
+        text = AnnotationValues(self.annotations)[Annotation.RUN].strip()
+        parts: list[str | tuple[timedelta, str]] = []
+        position = 0
+        for variable in _VARIABLE.finditer(text):
+            parts.append(text[position : variable.start()])
+            position = variable.end()
+            content, closing_parenthesis = variable.groups()
+            scheduled = _SCHEDULED.fullmatch(content)
+            if scheduled and closing_parenthesis:
+                sign, shift, form = scheduled.groups()
+                shift_by = _checked_shift(sign, shift, form)
+                parts += [(shift_by, letter) if letter else literal for letter, literal in _FORMAT_PART.findall(form)]
+            else:
+                parts.append(self._value(variable))
+        return [*parts, text[position:]]
 
     def _replace(self, annotation: Annotation, text: str) -> str:
         """Return the text of one annotation with values in place of variables."""
@@ -157,16 +180,21 @@ class Variables:
 
     def _moment(self, sign: str | None, shift: str | None, form: str) -> str:
         """Return the scheduled time, shifted by the duration `shift`, in the time format `form`."""
-        shift_ms = to_ms(shift or "", what="shift") if sign else 0
-        if "%" not in form or not _FORMAT.fullmatch(form):
-            raise InvalidInput("has no valid time format: use %Y %m %d %H %M %S %j %y, or %G %V %u for weeks")
+        shift_by = _checked_shift(sign, shift, form)
         if isinstance(self.scheduled, str):
             raise InvalidInput(f"has no value: {self.scheduled}")
-        shift_by = timedelta(milliseconds=-shift_ms if sign == "-" else shift_ms)
         try:
             return (self.scheduled + shift_by).strftime(form)  # shifts the local time, whatever the zone does
         except OverflowError:
             raise InvalidInput("is outside the years 1 to 9999: correct the Job's scheduled time") from None
+
+
+def _checked_shift(sign: str | None, shift: str | None, form: str) -> timedelta:
+    """Return the shift of a variable `$(scheduled…)`. Raises `InvalidInput`, also for a wrong time format `form`."""
+    shift_ms = to_ms(shift or "", what="shift") if sign else 0
+    if "%" not in form or not _FORMAT.fullmatch(form):
+        raise InvalidInput("has no valid time format: use %Y %m %d %H %M %S %j %y, or %G %V %u for weeks")
+    return timedelta(milliseconds=-shift_ms if sign == "-" else shift_ms)
 
 
 def _escaped_for_key(value: str) -> str:

@@ -24,6 +24,7 @@ __all__ = [
     "FIRST_CREATED",
     "SCHEDULED",
     "cron_job_of",
+    "cron_job_uid_of",
     "first_created",
     "in_zone",
     "is_by_hand",
@@ -53,10 +54,17 @@ def first_created(metadata: Mapping[str, Any]) -> datetime | None:
 
 def cron_job_of(metadata: Mapping[str, Any]) -> str:
     """Return the name of the CronJob that owns a Job, or "" if there is none."""
-    for owner in metadata.get("ownerReferences") or ():
-        if owner["kind"] == "CronJob":
-            return str(owner["name"])
-    return ""
+    return str(_cron_job_reference(metadata).get("name", ""))
+
+
+def cron_job_uid_of(metadata: Mapping[str, Any]) -> str:
+    """Return the uid of the CronJob that owns a Job, or "" if there is none."""
+    return str(_cron_job_reference(metadata).get("uid", ""))
+
+
+def _cron_job_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any]:
+    owners = metadata.get("ownerReferences") or ()
+    return next((owner for owner in owners if owner["kind"] == "CronJob"), {})
 
 
 def job_name(cron_job: str, scheduled: datetime) -> str:

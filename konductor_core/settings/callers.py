@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 from zlib import crc32
 
 from konductor_core.values.interruptions import reraise_interruption
-from konductor_core.values.process import random_suffix, read
+from konductor_core.values.process import LOCAL_CONTAINER, random_suffix, read
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -28,13 +28,16 @@ __all__ = [
     "calling",
     "current_thread_or_task",
     "has_ended",
+    "is_running",
     "name_of",
     "on_behalf_of",
+    "pid_of",
+    "script",
     "this",
     "thread_or_task",
 ]
 
-WRAPPERS: Final = {"doas", "flock", "runuser", "setsid", "su", "sudo", "time", "timeout", "uv", "xargs"}
+WRAPPERS: Final = {"doas", "flock", "runuser", "setsid", "su", "sudo", "time", "timeout", "tini", "uv", "xargs"}
 """Programs that run a command and wait for it. The real caller of that command is their parent process."""
 
 _NAME: Final = re.compile(r"([0-9]{1,9})-([0-9]+)-([0-9a-f]+)")
@@ -111,10 +114,34 @@ def calling(env: Mapping[str, str]) -> str:
     """
     if env.get("SYSTEMD_EXEC_PID") == str(os.getpid()) and env.get("INVOCATION_ID", "").isalnum():
         return env["INVOCATION_ID"]
+    return script(env) or this()
+
+
+def script(env: Mapping[str, str]) -> str:
+    """Return the name of the process that has started this program, as `calling` does.
+
+    Return "" if there is none: this program is the own command of a container or a systemd unit, or its caller has
+    ended.
+    """
     process = _read_process(os.getppid())
     while process and (process.program in WRAPPERS or _is_substitution(process)):
         process = _read_process(process.parent)
-    return this() if process is None or _is_reaper(process) else process.name
+    if process is None or _is_reaper(process):
+        return ""
+    # `koncli local run` starts each container's command in a session of its own.
+    is_local_runner = LOCAL_CONTAINER in env and _is_of_other_session(process)
+    return "" if is_local_runner else process.name
+
+
+def pid_of(name: str) -> int:
+    """Return the ID of the process with a name."""
+    return int(name.partition("-")[0])
+
+
+def is_running(name: str) -> bool:
+    """Return whether a process of this machine has that name. Return False if it may be of another machine."""
+    match = _NAME.fullmatch(name)
+    return match is not None and match[3] == _machine() and not has_ended(name)
 
 
 def has_ended(name: str) -> bool:
@@ -196,8 +223,13 @@ def _is_reaper(process: _Process) -> bool:
     """Return whether a process adopts programs whose parent has ended: systemd, or a container's first process."""
     if process.program == "systemd":
         return True
+    return process.pid == 1 and _is_of_other_session(process)
+
+
+def _is_of_other_session(process: _Process) -> bool:
+    """Return whether a process is not known to be of this program's session."""
     try:
-        return process.pid == 1 and os.getsid(0) != os.getsid(1)
+        return os.getsid(0) != os.getsid(process.pid)
     except OSError as error:
         reraise_interruption(error)  # do not swallow what a signal handler has raised
         return True

@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
 from konductor_core.errors import InvalidInput, quoted, refuse_unknown
-from konductor_core.settings.exec_holders import ExecHolders
+from konductor_core.settings.exec_holders import MADE_UP_HOLDER, ExecHolders
 from konductor_core.settings.redis_url import RedisUrl, parse_redis_url
 from konductor_core.values import process
 from konductor_core.values.durations import to_ms
@@ -156,6 +156,7 @@ SOURCES: Final[dict[str, tuple[str, _Reader]]] = {
     "sentinel_username": ("KONDUCTOR_SENTINEL_USERNAME", _text),
     "sentinel_password": ("KONDUCTOR_SENTINEL_PASSWORD", _text),
     "min_replicas": ("KONDUCTOR_MIN_REPLICAS", _number(100)),
+    "allow_eviction": ("KONDUCTOR_ALLOW_EVICTION", _truth),
     "connect_timeout_ms": ("KONDUCTOR_CONNECT_TIMEOUT", _duration),
     "socket_timeout_ms": ("KONDUCTOR_SOCKET_TIMEOUT", _duration),
     "call_timeout_ms": ("KONDUCTOR_CALL_TIMEOUT", _duration),
@@ -193,6 +194,8 @@ class Settings(NamedTuple):
     """The default holder name, without a suffix."""
     holder_is_shared: bool = False
     """True if `holder` is the name of a host outside Kubernetes, where each process is a holder of its own."""
+    holder_is_default: bool = False
+    """True if the user has not chosen `holder`: it is the name of the pod or host, or one that koncli has made up."""
     run: str | None = None
     """The default key of keyed objects that open."""
     url_from: str = ""
@@ -210,8 +213,8 @@ class Settings(NamedTuple):
     redis_key_file: str | None = None
     sentinel_username: str | None = None
     sentinel_password: str | None = None
-    min_replicas: int = 0
-    """The number of replicas that must acknowledge a grant."""
+    min_replicas: int | None = None
+    """The number of replicas that must acknowledge a grant. None means one, if there is one."""
     connect_timeout_ms: int = 5_000
     socket_timeout_ms: int = 10_000
     retries: int = DEFAULT_RETRIES
@@ -223,6 +226,8 @@ class Settings(NamedTuple):
     no_color: bool = False
     call_timeout_ms: int | None = None
     holder_takeover: bool | None = None
+    allow_eviction: bool = False
+    """True if a Redis that has evicted keys may still grant locks."""
 
     def __repr__(self) -> str:
         """Leave out the passwords: an error may show this text."""
@@ -282,6 +287,7 @@ class Settings(NamedTuple):
         values.setdefault("redis_url", IN_CLUSTER_URL if _in_cluster(env) else DEFAULT_URL)
         if "namespace" not in values:
             values["namespace"] = process.namespace(env, values.get("context"))
+        values["holder_is_default"] = values.get("holder") in {None, env.get(MADE_UP_HOLDER)}
         if "holder" not in values:
             values["holder"] = process.base_holder(env)
             values["holder_is_shared"] = process.is_shared(env)
@@ -294,7 +300,8 @@ def _dashed(name: str) -> str:
 
 
 def _in_cluster(env: Mapping[str, str]) -> bool:
-    return bool(env.get("KUBERNETES_SERVICE_HOST"))
+    """Return whether this is a container of a pod. One of `koncli local run` must not fall back to localhost either."""
+    return bool(env.get("KUBERNETES_SERVICE_HOST") or env.get(process.LOCAL_CONTAINER))
 
 
 def _read_file(env: Mapping[str, str]) -> dict[str, tuple[str, object]]:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
 
 __all__ = [
+    "ALLOW_EVICTION_KEY",
     "CA_KEY",
     "MIN_REPLICAS_KEY",
     "SENTINEL_KEYS",
@@ -34,7 +35,9 @@ URL_KEY: Final = "redis-url"
 CA_KEY: Final = "ca.crt"
 """The file with the certificate authority of Redis, as PEM. It is absent without TLS, or with a public authority."""
 MIN_REPLICAS_KEY: Final = "min-replicas"
-"""The file with the number of replicas that must acknowledge a write; absent for none."""
+"""The file with the number of replicas that must acknowledge a write; absent if nobody has set one."""
+ALLOW_EVICTION_KEY: Final = "allow-eviction"
+"""The file that says `true` if the controller has `KONDUCTOR_ALLOW_EVICTION`; otherwise absent."""
 SENTINEL_KEYS: Final = ("sentinel-username", "sentinel-password")
 """The files with the credentials for Sentinels; absent where they need none."""
 LOOK_INTERVAL: Final = 5.0
@@ -63,14 +66,20 @@ def present(settings: Settings) -> Settings:
     replicas_text = _read(settings.connection_dir, MIN_REPLICAS_KEY)
     username, password = (_read(settings.connection_dir, name) for name in SENTINEL_KEYS)
     # After a change of the topology, the variable's number was meant for the former servers.
-    required_replicas = settings.min_replicas if url.topology == given.topology else 0
+    required_replicas = settings.min_replicas if url.topology == given.topology else None
     return settings._replace(
         redis_url=url.url,
         redis_ca=authority or None,
-        min_replicas=max(required_replicas, int(replicas_text) if replicas_text.isdecimal() else 0),
+        min_replicas=_strictest(required_replicas, int(replicas_text) if replicas_text.isdecimal() else None),
+        allow_eviction=settings.allow_eviction or _read(settings.connection_dir, ALLOW_EVICTION_KEY) == "true",
         sentinel_username=(username or None) if password else settings.sentinel_username,
         sentinel_password=password or settings.sentinel_password,
     )
+
+
+def _strictest(*min_replicas: int | None) -> int | None:
+    """Return the greatest of those values of `min_replicas` that are set, or None if none is."""
+    return max((number for number in min_replicas if number is not None), default=None)
 
 
 def is_managed(settings: Settings) -> bool:
@@ -122,6 +131,6 @@ def require_connection(settings: Settings) -> None:
     if settings.redis_password is None and settings.redis_password_file is None:
         raise InvalidInput(
             "this container has no connection to Redis: KONDUCTOR_REDIS_URL is not set",
-            hint="name the container in the annotation konductor.io/connect of its pod, "
+            hint="name each container that needs Redis in the annotation konductor.io/connect of its pod, "
             "or label the namespace with konductor.io/enabled=true; then create the pod again",
         )

@@ -16,9 +16,11 @@ from konductor_core.values.names import check_holder
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-__all__ = ["ExecHolders"]
+__all__ = ["MADE_UP_HOLDER", "ExecHolders"]
 
 VARIABLE: Final = "KONDUCTOR_EXEC_HOLDERS"
+MADE_UP_HOLDER: Final = "KONDUCTOR_MADE_UP_HOLDER"
+"""The variable with the name that the innermost koncli has made up, also in a pod, where `VARIABLE` is not set."""
 
 
 class ExecHolders(NamedTuple):

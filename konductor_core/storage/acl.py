@@ -23,7 +23,6 @@ __all__ = [
     "CONTROLLER_COMMANDS",
     "FUNCTION_COMMANDS",
     "READ_INSTALLATION",
-    "SCRIPT_COMMANDS",
     "controller",
     "keys_and_channels",
     "tenant",
@@ -36,11 +35,12 @@ CLIENT_COMMANDS: Final = (
     "fcall",
     "persist",  # a write, which a replica refuses
     "ping",  # the URL's health_check_interval
+    "role",  # whether the server has a replica to wait for
     "select",  # the URL's database
     "smembers",  # the list of all objects
     "subscribe",
     "unsubscribe",
-    "wait",  # KONDUCTOR_MIN_REPLICAS
+    "wait",  # for replicas
     "xrange",
     "xrevrange",
 )
@@ -55,16 +55,12 @@ FUNCTION_COMMANDS: Final = (
 )
 """Commands that the Redis Functions call; a test compares them with `lua/`."""
 
-SCRIPT_COMMANDS: Final = ("del", "eval", "evalsha", "zremrangebyscore")
-"""Further commands for clients of earlier releases, which sent scripts."""
-
 CONTROLLER_COMMANDS: Final = (
     *("acl|deluser", "acl|getuser", "acl|list", "acl|save", "acl|setuser", "acl|users"),  # a user for each namespace
     *("client|kill", "client|list", "eval", "info", "memory|usage", "scan"),  # the quotas of namespaces
     "exists",  # the marker that shows whether Redis has lost its data
     *("function|delete", "function|list", "function|load", "script|flush"),
     *("psubscribe", "punsubscribe"),  # the nudges of all namespaces
-    "role",  # replicas have users of their own
     "scard",  # to see if a namespace has too many objects to list
 )
 """Further commands of the controller."""
@@ -85,10 +81,9 @@ def keys_and_channels(namespace: str) -> tuple[str, str]:
     return f"~{everything}", f"&{everything}"
 
 
-def tenant(namespace: str, *, scripts: bool = False) -> tuple[str, ...]:
-    """Return the arguments of ACL SETUSER that limit a user to one namespace. With `scripts`, it may send scripts."""
-    script_commands = [f"+{name}" for name in SCRIPT_COMMANDS] if scripts else []
-    return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *script_commands, *keys_and_channels(namespace))
+def tenant(namespace: str) -> tuple[str, ...]:
+    """Return the arguments of ACL SETUSER that limit a user to one namespace."""
+    return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *keys_and_channels(namespace))
 
 
 def controller(*, bundled: bool = False) -> tuple[str, ...]:

@@ -1,5 +1,5 @@
-#!lua name=konductor_9f2a01e5f8
-local LIBRARY = 'konductor_9f2a01e5f8'
+#!lua name=konductor_6ee25dea18
+local LIBRARY = 'konductor_6ee25dea18'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -191,19 +191,44 @@ redis.register_function{
     return NOW
   end,
 }
+local first_checks = {}
+local UNFINISHED_CHECK = 10000 -- ms for which a check without an end may be one that has got an answer
+redis.register_function{
+  function_name = LIBRARY .. '_check_begins', flags = {'no-writes'},
+  callback = function(_, args)
+    call = redis.call
+    local library, now = args[1], read_clock()
+    local check = first_checks[library]
+    if not check or (not check.ended and check.began + UNFINISHED_CHECK < now) then
+      first_checks[library] = {began = now}
+    end
+    return now
+  end,
+}
+redis.register_function{
+  function_name = LIBRARY .. '_check_answered', flags = {'no-writes'},
+  callback = function(_, args)
+    call = redis.call
+    local library = args[1]
+    local check = first_checks[library] or {began = 0} -- the check has begun before a restart or a failover
+    check.ended = check.ended or read_clock()
+    first_checks[library] = check
+    return {check.began, check.ended}
+  end,
+}
 do
 local FIELDS = {
 holder = {'client', 'grace', 'hold', 'holder', 'installation', 'node', 'overdue', 'permits', 'pod', 'since', 'slots', 'token', 'ttl', 'uid'},
-arrival = {'at', 'id', 'name'},
+arrival = {'at', 'attempt', 'id', 'name', 'poduid', 'pool', 'work'},
 hold = {'ended', 'granted', 'holder', 'lock', 'outcome', 'overtakenby', 'pods', 'room', 'run', 'since', 'slots', 'state', 'steps', 'token', 'unlisted'},
 competitor = {'hold', 'name', 'time', 'winner'},
-barrier_spec = {'cyclic', 'expected', 'keyttl', 'onfailure', 'quorum', 'timeout'},
+barrier_spec = {'cyclic', 'defaultkeyttl', 'expected', 'keyttl', 'onfailure', 'quorum', 'timeout'},
 barrier_state = {'created', 'cycle', 'deadline', 'epoch', 'failed', 'opened', 'phase', 'reason', 'reopened', 'superseded'},
-permit_spec = {'bypass', 'cap', 'conflict', 'keyttl', 'maxhold', 'overrides', 'permits', 'policy', 'slots', 'ttl', 'window'},
+permit_spec = {'bypass', 'cap', 'conflict', 'defaultkeyttl', 'keyttl', 'maxhold', 'overrides', 'permits', 'policy', 'slots', 'ttl', 'window'},
 permit_state = {'created', 'done', 'epoch', 'executor', 'result'},
-waitgroup_spec = {'keyttl', 'onfailure'},
+waitgroup_spec = {'defaultkeyttl', 'keyttl', 'onfailure'},
 waitgroup_state = {'added', 'anonymous', 'created', 'cycle', 'done', 'epoch', 'failed', 'reason', 'reopened', 'superseded'},
-gate_spec = {'conditions', 'keyttl', 'timeout', 'total'},
+gate_spec = {'conditions', 'defaultkeyttl', 'keyttl', 'timeout', 'total'},
 gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'outdated', 'override', 'phase', 'reason', 'revised', 'superseded', 'supersededchecks', 'total', 'verdict'},
 }
 local IS_NUMBER = {['added'] = true, ['anonymous'] = true, ['at'] = true, ['bypass'] = true, ['cap'] = true,
@@ -276,49 +301,6 @@ function records.tabulate(rows, columns)
 end
 lib[1] = FIELDS
 lib[2] = records
-end
-do
-local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
-local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
-local GENERATED_SUFFIX = '^%-[bcdfghj-np-tvwxz24-9]+$' -- the characters that Kubernetes uses there
-local legacy = {}
-function legacy.deferred_stop(token)
-  return '0' .. token
-end
-function legacy.owed_text(count, is_final)
-  return is_final and count or '0' .. count
-end
-function legacy.is_final(owed_text)
-  return string.sub(owed_text, 1, 1) ~= '0'
-end
-function legacy.superseded_score()
-  return -NOW
-end
-function legacy.read_hold_score(score)
-  return math.abs(score), score < 0
-end
-function legacy.is_from_kubernetes(time)
-  return time % 1000 == 0
-end
-function legacy.is_uid(id)
-  return string.match(id, UID)
-end
-function legacy.work_of(uid, name)
-  local index_suffix = string.match(uid, UID .. '(/%d+)$')
-  if not index_suffix then
-    return name
-  end
-  local job_name = string.sub(name, 1, -#index_suffix - 1)
-  return job_name .. index_suffix
-end
-function legacy.pool_of(name)
-  local suffix = string.sub(name, -SUFFIX_LENGTH)
-  if not string.match(suffix, GENERATED_SUFFIX) then
-    return ''
-  end
-  return string.sub(name, 1, -SUFFIX_LENGTH - 1)
-end
-lib[3] = legacy
 end
 do
 local LONGEST_NAMESPACE = 63 -- characters, as in Kubernetes
@@ -399,29 +381,29 @@ end
 local function meta_of(id)
   return PREFIX .. string.gsub(id, '/', ':', 1)
 end
-lib[4] = acquire_keys
-lib[5] = alive_key
-lib[6] = awaited_key
-lib[7] = dirty_key
-lib[8] = guest_of
-lib[9] = guests_key
-lib[10] = hold_key
-lib[11] = holds_key
-lib[12] = id_of
-lib[13] = index_key
-lib[14] = is_parked
-lib[15] = lease_key
-lib[16] = meta_of
-lib[17] = names_key
-lib[18] = namespace_of
-lib[19] = pulse_key
-lib[20] = request_key
-lib[21] = sequence_key
-lib[22] = spare_key
-lib[23] = evaluated_key
-lib[24] = split_id
-lib[25] = waiters_key
-lib[26] = wake_key
+lib[3] = acquire_keys
+lib[4] = alive_key
+lib[5] = awaited_key
+lib[6] = dirty_key
+lib[7] = guest_of
+lib[8] = guests_key
+lib[9] = hold_key
+lib[10] = holds_key
+lib[11] = id_of
+lib[12] = index_key
+lib[13] = is_parked
+lib[14] = lease_key
+lib[15] = meta_of
+lib[16] = names_key
+lib[17] = namespace_of
+lib[18] = pulse_key
+lib[19] = request_key
+lib[20] = sequence_key
+lib[21] = spare_key
+lib[22] = evaluated_key
+lib[23] = split_id
+lib[24] = waiters_key
+lib[25] = wake_key
 end
 do
 local BATCH = 100
@@ -477,11 +459,11 @@ function saved_events.note_request(object, kind)
     copy_since(object, last_id)
   end
 end
-lib[27] = saved_events
+lib[26] = saved_events
 end
 do
-local awaited_key, dirty_key, is_parked, wake_key = lib[6], lib[7], lib[14], lib[26]
-local saved_events = lib[27]
+local awaited_key, dirty_key, is_parked, wake_key = lib[5], lib[6], lib[13], lib[25]
+local saved_events = lib[26]
 local HISTORY_LENGTH = '500'
 local KEYED_HISTORY_LENGTH = '2000'
 local KEYED_HISTORY_TTL = '604800000' -- a week
@@ -617,18 +599,18 @@ local function wake(id, message)
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end
-lib[28] = HISTORY_LENGTH
-lib[29] = announce
-lib[30] = announce_at
-lib[31] = broadcast
-lib[32] = check_types
-lib[33] = drop_past
-lib[34] = note_awaited
-lib[35] = read_fields
-lib[36] = record
-lib[37] = save
-lib[38] = set
-lib[39] = wake
+lib[27] = HISTORY_LENGTH
+lib[28] = announce
+lib[29] = announce_at
+lib[30] = broadcast
+lib[31] = check_types
+lib[32] = drop_past
+lib[33] = note_awaited
+lib[34] = read_fields
+lib[35] = record
+lib[36] = save
+lib[37] = set
+lib[38] = wake
 end
 do
 local function memory_key(object, what)
@@ -640,6 +622,16 @@ end
 local function recall(object, what)
   return call('GET', memory_key(object, what))
 end
+local function recall_reply(object, request_id)
+  local outcome = recall(object, request_id)
+  if outcome then
+    call('PEXPIRE', memory_key(object, request_id), MEMORY_TTL)
+  end
+  return outcome
+end
+local function recall_request(request_id)
+  return recall_reply({meta = KEY}, request_id)
+end
 local function forget(object, what)
   call('UNLINK', memory_key(object, what))
 end
@@ -647,15 +639,17 @@ local function next_epoch(object)
   local last_epoch = object.epoch or recall(object, 'last-epoch') or '0'
   return text(math.max(NOW_US, tonumber(last_epoch) + 1))
 end
-lib[40] = forget
-lib[41] = memory_key
-lib[42] = next_epoch
-lib[43] = recall
-lib[44] = remember
+lib[39] = forget
+lib[40] = memory_key
+lib[41] = next_epoch
+lib[42] = recall
+lib[43] = recall_reply
+lib[44] = recall_request
+lib[45] = remember
 end
 do
-local drop_past, set = lib[33], lib[38]
-local acquire_keys, meta_of, waiters_key = lib[4], lib[16], lib[25]
+local drop_past, set = lib[32], lib[37]
+local acquire_keys, meta_of, waiters_key = lib[3], lib[15], lib[24]
 local KEYS_LIMIT = 10000
 local RUNS_LIMIT = 20000
 local OPENS = {barrier = true, waitgroup = true, gate = true, once = true}
@@ -672,6 +666,10 @@ end
 local function ends_key(parent)
   return parent .. ':ends'
 end
+local function lasting_key(parent)
+  return parent .. ':lasting'
+end
+key_lists.keys_key, key_lists.ends_key, key_lists.lasting_key = keys_key, ends_key, lasting_key
 local function wanted_key(object)
   return object.meta .. ':wanted'
 end
@@ -686,6 +684,12 @@ local function end_at(key, moment)
     call('PEXPIREAT', key, text(moment))
   end
 end
+local function end_parts(parts, moment)
+  for _, part in ipairs(parts) do
+    end_at(part, moment)
+  end
+end
+key_lists.end_parts = end_parts
 local function end_lists(parent, moment)
   end_at(keys_key(parent), moment)
   end_at(busy_key(parent), moment)
@@ -694,23 +698,23 @@ end
 local function end_with_last_key(parent)
   end_lists(parent, last_score(keys_key(parent)))
 end
-function key_lists.leave(parent)
-  end_lists(parent, NOW + MEMORY_TTL)
+function key_lists.leave(parent, moment)
+  end_lists(parent, moment)
+  end_at(lasting_key(parent), moment)
 end
-key_lists.take_over = end_with_last_key
+key_lists.end_with_last_key = end_with_last_key
 function key_lists.clear(parent)
-  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent))
+  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent))
 end
 function key_lists.remove(parent, key)
   call('ZREM', keys_key(parent), key)
   call('ZREM', busy_key(parent), key)
   call('ZREM', ends_key(parent), key)
+  call('ZREM', lasting_key(parent), key)
   end_with_last_key(parent)
 end
 function key_lists.keep_until(object, moment, parts)
-  for _, part in ipairs(parts) do
-    end_at(part, moment)
-  end
+  end_parts(parts, moment)
   try('ZADD', keys_key(object.parent), end_of(moment), object.key)
   object.is_relisted = true
 end
@@ -835,13 +839,13 @@ local function unlist_expired(parent)
     STEPS = STEPS - #expired_keys
   until #expired_keys == 0 or STEPS < 0
 end
-function key_lists.make_room(object)
+function key_lists.make_room(object, may_evict)
   local parent = object.parent
   local kind_name = string.match(object.id, '^%a+')
   local limit = OPENS[kind_name] and RUNS_LIMIT or KEYS_LIMIT
   local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= limit
   if is_full then
-    local has_made_room = object.leases and evict_one(object)
+    local has_made_room = may_evict and evict_one(object)
     if not has_made_room then
       return false
     end
@@ -854,11 +858,50 @@ function key_lists.make_room(object)
   end
   return true
 end
+local function key_at(zset, rank)
+  local key, score = unpack(weigh(call('ZRANGE', zset, rank, rank, 'REV', 'WITHSCORES')))
+  return key, score and score_of(score)
+end
+local function lasting_among_latest(parent, count, lifetime)
+  local least, most = 0, math.min(count, call('ZCARD', lasting_key(parent)))
+  while least < most do
+    local middle = math.ceil((least + most) / 2)
+    local _, used_at = key_at(lasting_key(parent), middle - 1)
+    local later_count = call('ZCOUNT', keys_key(parent), '(' .. end_of(used_at + lifetime), '(+inf')
+    if middle + later_count <= count then
+      least = middle
+    else
+      most = middle - 1
+    end
+  end
+  return least
+end
+local function merged_page(parent, rank, limit)
+  local lifetime = math.floor((tonumber(call('HGET', parent, 'keyttl')) or 0) * 1.25) -- lib/key_ttls adds a quarter
+  local lasting_rank = lasting_among_latest(parent, rank, lifetime)
+  local expiring_rank = call('ZCOUNT', keys_key(parent), '+inf', '+inf') + rank - lasting_rank
+  local page = {}
+  while #page < limit do
+    local lasting, used_at = key_at(lasting_key(parent), lasting_rank)
+    local expiring, expiry = key_at(keys_key(parent), expiring_rank)
+    if lasting and (not expiring or used_at + lifetime >= expiry) then
+      page[#page + 1], lasting_rank = lasting, lasting_rank + 1
+    elseif expiring then
+      page[#page + 1], expiring_rank = expiring, expiring_rank + 1
+    else
+      break
+    end
+  end
+  return page
+end
 function key_lists.page(parent, of_busy, rank, limit)
   if not sweep(parent) then
     return {}
   end
   end_with_last_key(parent)
+  if not of_busy and call('ZCARD', lasting_key(parent)) > 0 then
+    return merged_page(parent, rank, limit)
+  end
   local list = of_busy and busy_key(parent) or keys_key(parent)
   return members(list, rank, limit, 'REV')
 end
@@ -891,11 +934,16 @@ local function end_leases(meta, holders)
   call('HDEL', meta, 'calm')
 end
 local function end_key(parent, key, meta)
-  local last_expiry = math.max(NOW, last_score(meta .. ':leases'))
-  for _, part in ipairs(PARTS) do
-    call('PEXPIREAT', meta .. part, text(last_expiry + WAITER_TTL))
+  local needed_until = math.max(NOW, last_score(meta .. ':leases'))
+  local pause_end = end_of_pause(call('HGET', meta, 'paused'))
+  if pause_end and pause_end < math.huge then
+    needed_until = math.max(needed_until, pause_end)
   end
-  call('ZADD', keys_key(parent), text(last_expiry), key)
+  local expiry = text(needed_until + WAITER_TTL)
+  for _, part in ipairs(PARTS) do
+    call('PEXPIREAT', meta .. part, expiry)
+  end
+  call('ZADD', keys_key(parent), expiry, key)
 end
 function key_lists.end_endless(object)
   repeat
@@ -907,6 +955,7 @@ function key_lists.end_endless(object)
         end_leases(meta, holders)
       else
         end_key(object.meta, key, meta)
+        STEPS = STEPS - #PARTS -- a command for each
       end
       STEPS = STEPS - #holders
       if not may_go_on() then
@@ -916,12 +965,104 @@ function key_lists.end_endless(object)
   until #endless_keys == 0
   return true
 end
-lib[45] = key_lists
+lib[46] = key_lists
 end
 do
-local broadcast, save, set, wake = lib[31], lib[37], lib[38], lib[39]
-local key_lists = lib[45]
-local awaited_key, index_key, meta_of, split_id = lib[6], lib[13], lib[16], lib[24]
+local key_lists = lib[46]
+local MOST_KEYS = 25000
+local PREFERS_NEWEST = {KeepNewest = true, Replace = true}
+local lasting_keys = {}
+local function is_once(object)
+  return string.sub(object.id, 1, 5) == 'once/'
+end
+local function needs_its_past(object, spec)
+  return PREFERS_NEWEST[spec.conflict] or is_once(object)
+end
+local function keeps_keys(object, spec)
+  local has_default_ttl = spec.keyttl and spec.keyttl == spec.defaultkeyttl
+  return has_default_ttl and needs_its_past(object, spec)
+end
+function lasting_keys.includes(object)
+  return keeps_keys(object, object.inherited.features) and (object.done or not is_once(object))
+end
+function lasting_keys.note_use(object, used_until)
+  local list = key_lists.lasting_key(object.parent)
+  if object.kept == math.huge and keeps_keys(object, object.inherited.features) then
+    try('ZADD', list, end_of(used_until), object.key)
+  else
+    call('ZREM', list, object.key)
+  end
+end
+local function end_of_use(parent, key)
+  local score = call('ZSCORE', key_lists.ends_key(parent), key)
+  return score and math.abs(score_of(score)) -- an idle key has the negative moment
+end
+local function keep(object, key, expiry, latest_use)
+  local parent, meta = object.meta, object.meta .. '/' .. key
+  local used_until = math.huge
+  if expiry < math.huge then
+    local epoch, done, ttl = unpack(call('HMGET', meta, 'epoch', 'done', 'keyttl'), 1, 3)
+    if not epoch or (is_once(object) and not done) then
+      return
+    end
+    call('PERSIST', meta)
+    call('HSET', meta, 'kept', '+inf')
+    call('ZADD', key_lists.keys_key(parent), '+inf', key)
+    used_until = end_of_use(parent, key) or math.min(expiry - (tonumber(ttl) or 0), latest_use)
+  end
+  call('ZADD', key_lists.lasting_key(parent), 'NX', end_of(used_until), key)
+end
+local function keep_all(object)
+  local keys_and_expiries = members(key_lists.keys_key(object.meta), 0, MOST_KEYS, 'WITHSCORES')
+  for i = 1, #keys_and_expiries, 2 do
+    local earlier_key_count = (i - 1) / 2
+    keep(object, keys_and_expiries[i], score_of(keys_and_expiries[i + 1]), NOW + earlier_key_count)
+  end
+  call('PERSIST', key_lists.lasting_key(object.meta)) -- the deletion of a custom resource has given it a TTL
+end
+local function let_expire(parent, key, used_until, ttl)
+  local meta = parent .. '/' .. key
+  local expiry = used_until + ttl
+  local removal = text(math.max(expiry, NOW + math.min(ttl, MEMORY_TTL)))
+  if call('PEXPIREAT', meta, removal) == 0 then
+    return -- the previous release has removed the key
+  end
+  for _, part in ipairs({':leases', ':events'}) do
+    call('PEXPIREAT', meta .. part, removal, 'LT')
+  end
+  call('HSET', meta, 'kept', '0', 'keyttl', text(ttl))
+  call('ZADD', key_lists.keys_key(parent), 'XX', text(expiry), key)
+end
+local function let_all_expire(parent, ttl)
+  local keys_and_uses = members(key_lists.lasting_key(parent), 0, MOST_KEYS, 'WITHSCORES')
+  for i = 1, #keys_and_uses, 2 do
+    local key = keys_and_uses[i]
+    local used_until = math.max(score_of(keys_and_uses[i + 1]), end_of_use(parent, key) or 0)
+    if used_until < math.huge then
+      let_expire(parent, key, used_until, ttl)
+    end
+  end
+  call('UNLINK', key_lists.lasting_key(parent))
+end
+function lasting_keys.follow_spec(object, spec)
+  if keeps_keys(object, spec) then
+    keep_all(object)
+  else
+    local changes_key_ttl = object.features.keyttl and object.features.keyttl ~= spec.keyttl
+    if changes_key_ttl and needs_its_past(object, spec) then
+      keep_all(object) -- lists the keys with their last use, from which the new keyTTL counts
+    end
+    let_all_expire(object.meta, tonumber(spec.keyttl))
+  end
+  key_lists.end_with_last_key(object.meta)
+end
+lib[47] = lasting_keys
+end
+do
+local broadcast, save, set, wake = lib[30], lib[36], lib[37], lib[38]
+local key_lists = lib[46]
+local lasting_keys = lib[47]
+local awaited_key, index_key, meta_of, split_id = lib[5], lib[12], lib[15], lib[23]
 local records = lib[2]
 local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 local keys = {}
@@ -962,12 +1103,13 @@ function keys.adapt(object, spec)
     keys.renew_version(object)
   elseif object.keyed then
     keys.end_all(object)
-    call('HDEL', object.meta, 'keyed', 'keyttl')
+    call('HDEL', object.meta, 'keyed', 'keyttl', 'defaultkeyttl')
     object.keyed, object.fields.keyed = false, nil
   end
 end
 local function count_key(object)
-  if not key_lists.make_room(object) then
+  local may_evict = object.leases and not lasting_keys.includes(object)
+  if not key_lists.make_room(object, may_evict) then
     refuse(object, 'KEYLIMIT', object.parent_id)
   end
 end
@@ -1057,14 +1199,24 @@ function keys.follow(object, use, kind)
     catch_up(object, use, kind, version)
   end
 end
+local function raise_reach(parent, span)
+  local reach = score_of(call('HGET', parent, 'reach') or '0')
+  if span > reach then
+    try('HSET', parent, 'reach', end_of(span))
+  end
+end
 function keys.note_longest(object, span)
-  local exceeds_spec = span > object.ttl
-  if not exceeds_spec then
+  if span > object.ttl then
+    raise_reach(object.parent, span)
+  end
+end
+function keys.note_former_ttl(object, new_ttl)
+  if new_ttl >= object.ttl then
     return
   end
-  local reach = score_of(call('HGET', object.parent, 'reach') or '0')
-  if span > reach then
-    try('HSET', object.parent, 'reach', end_of(span))
+  local _, busy_count = key_lists.counts(object.meta)
+  if busy_count > 0 then
+    raise_reach(object.meta, object.ttl)
   end
 end
 function keys.list_restored(object, spec, parent_epoch)
@@ -1121,14 +1273,14 @@ function keys.announce_creation(object)
     end
   end
 end
-lib[46] = MAKES
-lib[47] = MENTIONS
-lib[48] = USES
-lib[49] = keys
+lib[48] = MAKES
+lib[49] = MENTIONS
+lib[50] = USES
+lib[51] = keys
 end
 do
-local drop_past, record = lib[33], lib[36]
-local names_key, waiters_key = lib[17], lib[25]
+local drop_past, record = lib[32], lib[35]
+local names_key, waiters_key = lib[16], lib[24]
 local ENDED_READ = 200
 local ENDED_RECORDED = 50
 local function forget_dead(waiters, names)
@@ -1193,12 +1345,12 @@ local function end_waits(object)
     end
   end
 end
-lib[50] = drop_listener
-lib[51] = drop_listeners
-lib[52] = end_waits
-lib[53] = keep_listener
-lib[54] = listeners_of
-lib[55] = listening
+lib[52] = drop_listener
+lib[53] = drop_listeners
+lib[54] = end_waits
+lib[55] = keep_listener
+lib[56] = listeners_of
+lib[57] = listening
 end
 do
 local INHERITED = 'cr/inherited'
@@ -1214,15 +1366,15 @@ end
 local function may_delete(current, owner)
   return current == owner or (current == INHERITED and owner == 'cli')
 end
-lib[56] = INHERITED
-lib[57] = is_foreign
-lib[58] = is_successor
-lib[59] = may_delete
+lib[58] = INHERITED
+lib[59] = is_foreign
+lib[60] = is_successor
+lib[61] = may_delete
 end
 do
-local broadcast = lib[31]
+local broadcast = lib[30]
 local records = lib[2]
-local recall = lib[43]
+local recall = lib[42]
 local function read_lost()
   local owner, labels, parent_epoch = unpack(ARGV, 1, 3)
   local spec, lists = records.read(5)
@@ -1234,10 +1386,12 @@ local function read_lost()
   local delay = whole(4, 'delay', 0)
   return {spec = spec, within = parent_epoch, delay = delay, state = state, lists = lists}
 end
-local function restore(object, lost, revive, conclude)
+local function is_lost(object, lost)
   local deleted_epoch = tonumber(recall(object, 'last-epoch') or '') or 0
-  local is_lost = not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
-  if not is_lost then
+  return not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
+end
+local function restore(object, lost, revive, conclude)
+  if not is_lost(object, lost) then
     conclude(object)
     return 'unchanged'
   end
@@ -1246,8 +1400,9 @@ local function restore(object, lost, revive, conclude)
   broadcast(object, 'defined ' .. object.epoch) -- waiters that found the object missing ask again
   return 'restored'
 end
-lib[60] = read_lost
-lib[61] = restore
+lib[62] = is_lost
+lib[63] = read_lost
+lib[64] = restore
 end
 do
 operation('dirty_clean', FREES, function()
@@ -1259,6 +1414,17 @@ operation('dirty_clean', FREES, function()
     end
   end
   return {'cleaned', -1, text(NOW)}
+end)
+end
+do
+operation('marker_set', GROWS, function()
+  local token_key = PREFIX .. 'restoring:' .. ARGV[1]
+  if not call('GET', token_key) then
+    return {'lost', -1}
+  end
+  call('SET', KEY, '1') -- first, so that a full server refuses the call before it has removed the token
+  call('UNLINK', token_key)
+  return {'restored', -1}
 end)
 end
 do
@@ -1328,10 +1494,10 @@ function plain.is_plain(features, handled)
   end
   return true
 end
-lib[62] = plain
+lib[65] = plain
 end
 do
-local guest_of, guests_key = lib[8], lib[9]
+local guest_of, guests_key = lib[7], lib[8]
 local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
 local CHARACTERS_PER_STEP = 5000
 local function pod_fields(holder)
@@ -1339,12 +1505,6 @@ local function pod_fields(holder)
     return 'guestpod', 'guestuid'
   end
   return 'pod', 'uid'
-end
-local function copy_pod(request_hash, lease_hash)
-  local pod, uid = unpack(call('HMGET', request_hash, 'guestpod', 'guestuid'))
-  if pod and uid and uid ~= '' then
-    call('HSET', lease_hash, 'guestpod', pod, 'guestuid', uid)
-  end
 end
 local function read_invited()
   local note = try('GET', guests_key()) -- an error is returned as a table
@@ -1370,9 +1530,8 @@ local function is_uninvited(holder)
   STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
   return not string.find(INVITED, ' ' .. namespace .. ' ', 1, true)
 end
-lib[63] = copy_pod
-lib[64] = is_uninvited
-lib[65] = pod_fields
+lib[66] = is_uninvited
+lib[67] = pod_fields
 end
 do
 local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
@@ -1381,11 +1540,11 @@ local function note_pod(prefix, uid, installation)
     try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)
   end
 end
-lib[66] = note_pod
+lib[68] = note_pod
 end
 do
-local set = lib[38]
-local namespace_of = lib[18]
+local set = lib[37]
+local namespace_of = lib[17]
 local LONGEST_FIELD = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
 local NAMES_PER_STEP = 4
@@ -1438,7 +1597,7 @@ function shares.count(zset, weights, limit)
   end
   return sums, total
 end
-function shares.recount(object)
+local function recount(object)
   local state = object.shares
   local weights = object.extra > 0 and object.weights -- without extra permits, that hash is empty
   local sums, total = shares.count(object.leases, weights)
@@ -1456,7 +1615,7 @@ local function sums_of(object)
     object.count = object.count or call('ZCARD', object.leases)
     state.uncounted = 0
     if not state.sums or state.total ~= object.count + object.extra then
-      shares.recount(object)
+      recount(object)
     end
   end
   return state.sums
@@ -1529,7 +1688,7 @@ function shares.forget(object)
   shares.load(object, false, text(object.token))
   object.queued = nil
 end
-lib[67] = shares
+lib[69] = shares
 end
 do
 local MEMBER = 'member ' -- the beginning of such a field
@@ -1580,17 +1739,17 @@ local function is_crowded(key, name, remove_if_ended)
   end
   return living >= MEMBERS_LIMIT
 end
-lib[68] = MEMBER
-lib[69] = MEMBERS_LIMIT
-lib[70] = client_of
-lib[71] = is_crowded
-lib[72] = member_name
-lib[73] = read_members
-lib[74] = read_whole
+lib[70] = MEMBER
+lib[71] = MEMBERS_LIMIT
+lib[72] = client_of
+lib[73] = is_crowded
+lib[74] = member_name
+lib[75] = read_members
+lib[76] = read_whole
 end
 do
-local read_whole = lib[74]
-local lease_key, pulse_key, spare_key = lib[15], lib[19], lib[22]
+local read_whole = lib[76]
+local lease_key, pulse_key, spare_key = lib[14], lib[18], lib[21]
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000 -- ms
 local LONGEST_OUTAGE = 86400000 -- ms for which the pulse and the spare copies are kept
@@ -1654,15 +1813,15 @@ local function prolong_for_grace(object, holder, expiry)
   object.changed = true
   return true
 end
-lib[75] = LONGEST_OUTAGE
-lib[76] = keep_spare
-lib[77] = prolong_for_grace
-lib[78] = prolong_spare
-lib[79] = read_pulse
-lib[80] = write_pulse
+lib[77] = LONGEST_OUTAGE
+lib[78] = keep_spare
+lib[79] = prolong_for_grace
+lib[80] = prolong_spare
+lib[81] = read_pulse
+lib[82] = write_pulse
 end
 do
-local read_pulse, write_pulse = lib[79], lib[80]
+local read_pulse, write_pulse = lib[81], lib[82]
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
   local grace_until, moving_until = read_pulse()
@@ -1674,8 +1833,7 @@ operation('pulse_note', FREES, function()
 end)
 end
 do
-local record = lib[36]
-local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
+local record = lib[35]
 local pauses = {}
 function pauses.parse(stored)
   if not stored then
@@ -1720,15 +1878,6 @@ function pauses.begin(object, stored)
     record(object, 'paused', '', '', '', pauses.detail(stored))
   end
 end
-function pauses.note_gap(object)
-  local is_noted = string.find(object.paused, GAP, 1, true)
-  if is_noted then
-    return
-  end
-  local has_reason = string.sub(object.paused, -1) ~= '\n'
-  local separator = has_reason and ' ' or ''
-  pauses.begin(object, object.paused .. separator .. GAP)
-end
 function pauses.remove(object, who)
   if object.paused then
     call('HDEL', object.meta, 'paused')
@@ -1742,11 +1891,11 @@ function pauses.both(object)
   local inherited_text = inherited and inherited.stored or ''
   return own_text, inherited_text
 end
-lib[81] = pauses
+lib[83] = pauses
 end
 do
-local record = lib[36]
-local pauses = lib[81]
+local record = lib[35]
+local pauses = lib[83]
 local slot_pauses = {}
 function slot_pauses.load(object, most_lines)
   local state = object.slots
@@ -1833,12 +1982,12 @@ function slot_pauses.save(object)
   end
   return usable
 end
-lib[82] = slot_pauses
+lib[84] = slot_pauses
 end
 do
-local set = lib[38]
-local hold_key, lease_key = lib[10], lib[15]
-local slot_pauses = lib[82]
+local set = lib[37]
+local hold_key, lease_key = lib[9], lib[14]
+local slot_pauses = lib[84]
 local SLOTS_LIMIT = 256
 local slots = {}
 local function names_in(list)
@@ -1951,14 +2100,14 @@ function slots.save(object)
     set(object, 'idle', state.order)
   end
 end
-lib[83] = slots
+lib[85] = slots
 end
 do
-local set = lib[38]
-local keys = lib[49]
-local pauses = lib[81]
-local plain = lib[62]
-local slots = lib[83]
+local set = lib[37]
+local keys = lib[51]
+local pauses = lib[83]
+local plain = lib[65]
+local slots = lib[85]
 local limits = {}
 local read_hash = plain.reader{'keyed', 'permits'}
 local function override_of(overrides, key)
@@ -1999,7 +2148,6 @@ function limits.load(object, limit, paused)
   end
   object.limit = limit
   object.is_hidden = limit and object.permits == 0
-  object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
     load_hidden(object)
   end
@@ -2053,8 +2201,6 @@ end
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
-  elseif object.was_exposed then
-    pauses.note_gap(object) -- tells people that an earlier release has ignored the pause
   end
   hide_or_show(object)
   if object.slots then
@@ -2062,12 +2208,13 @@ function limits.save(object)
     narrow(object)
   end
 end
-lib[84] = limits
+lib[86] = limits
 end
 do
-local set = lib[38]
-local key_lists = lib[45]
-local keys = lib[49]
+local set = lib[37]
+local key_lists = lib[46]
+local keys = lib[51]
+local lasting_keys = lib[47]
 local WEIGHT_OF_ENDLESS = 2 ^ 40
 local function last_expiry(object)
   if object.count == 0 then
@@ -2092,12 +2239,14 @@ local function used_until(object)
   return ends, ends
 end
 local function renew_ttls(object, needed_until, margin)
-  object.kept = math.max(NOW + object.keyttl, needed_until) + margin
+  local expiry = math.max(NOW + object.keyttl, needed_until) + margin
+  key_lists.end_parts({
+    object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events, object.meta .. ':saved',
+  }, expiry)
+  object.kept = lasting_keys.includes(object) and math.huge or expiry
   set(object, 'kept', end_of(object.kept))
-  key_lists.keep_until(object, object.kept, {
-    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
-    object.meta .. ':saved',
-  })
+  key_lists.keep_until(object, object.kept, {object.meta})
+  lasting_keys.note_use(object, math.max(NOW, needed_until))
   keys.note_longest(object, object.span or 0)
 end
 local function needs_new_ttls(object, needed_until, margin)
@@ -2114,7 +2263,7 @@ end
 local function conclude_key(object, holders)
   local ends, needed_until = used_until(object)
   local margin = object.keyttl / 4
-  if needs_new_ttls(object, needed_until, margin) then
+  if lasting_keys.includes(object) or needs_new_ttls(object, needed_until, margin) then
     renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept))
@@ -2129,19 +2278,20 @@ local function conclude_key(object, holders)
   local deletable_at = not object.done and ends
   key_lists.note_use(object, users, deletable_at)
 end
-lib[85] = conclude_key
+lib[87] = conclude_key
 end
 do
-local prolong_for_grace = lib[77]
-local check_types, record, save, set = lib[32], lib[36], lib[37], lib[38]
-local conclude_key = lib[85]
-local MENTIONS, keys = lib[47], lib[49]
-local limits = lib[84]
-local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[4], lib[12], lib[15], lib[16], lib[22]
-local plain = lib[62]
-local forget, remember = lib[40], lib[44]
-local shares = lib[67]
-local slots = lib[83]
+local prolong_for_grace = lib[79]
+local check_types, record, save, set = lib[31], lib[35], lib[36], lib[37]
+local conclude_key = lib[87]
+local MENTIONS, keys = lib[49], lib[51]
+local lasting_keys = lib[47]
+local limits = lib[86]
+local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[3], lib[11], lib[14], lib[15], lib[21]
+local plain = lib[65]
+local forget, remember = lib[39], lib[45]
+local shares = lib[69]
+local slots = lib[85]
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
@@ -2293,7 +2443,8 @@ local function conclude_existing(object)
   if has_pause_or_slots or has_their_fields then
     limits.save(object)
   end
-  if object.parent and (object.changed or object.used) then
+  local needs_repair = object.parent and object.kept < math.huge and lasting_keys.includes(object)
+  if object.parent and (object.changed or object.used or needs_repair) then
     local holders = in_use(object) - object.extra
     conclude_key(object, holders)
   end
@@ -2375,32 +2526,32 @@ end
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
-lib[86] = STARTED
-lib[87] = check_count
-lib[88] = conclude
-lib[89] = drop_lease
-lib[90] = end_lease
-lib[91] = entry_of
-lib[92] = expect_end
-lib[93] = fits
-lib[94] = head_of
-lib[95] = in_use
-lib[96] = is_too_large
-lib[97] = lifecycle
-lib[98] = next_expiry
-lib[99] = object_for
-lib[100] = object_named
-lib[101] = object_of_key
-lib[102] = return_lease
-lib[103] = terms_of
+lib[88] = STARTED
+lib[89] = check_count
+lib[90] = conclude
+lib[91] = drop_lease
+lib[92] = end_lease
+lib[93] = entry_of
+lib[94] = expect_end
+lib[95] = fits
+lib[96] = head_of
+lib[97] = in_use
+lib[98] = is_too_large
+lib[99] = lifecycle
+lib[100] = next_expiry
+lib[101] = object_for
+lib[102] = object_named
+lib[103] = object_of_key
+lib[104] = return_lease
+lib[105] = terms_of
 end
 do
-local pod_fields = lib[65]
-local record, set = lib[36], lib[38]
-local guest_of, lease_key = lib[8], lib[15]
-local entry_of, expect_end = lib[91], lib[92]
-local shares = lib[67]
-local slots = lib[83]
+local pod_fields = lib[67]
+local record, set = lib[35], lib[37]
+local guest_of, lease_key = lib[7], lib[14]
+local entry_of, expect_end = lib[93], lib[94]
+local shares = lib[69]
+local slots = lib[85]
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -2545,21 +2696,21 @@ local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, is_unconfirmed)
 end
-lib[104] = add_lease
-lib[105] = describe_lease
-lib[106] = grant
-lib[107] = keep_endless
-lib[108] = moment_after
-lib[109] = moment_for
-lib[110] = set_expiry
-lib[111] = set_permits
-lib[112] = ttl_for
+lib[106] = add_lease
+lib[107] = describe_lease
+lib[108] = grant
+lib[109] = keep_endless
+lib[110] = moment_after
+lib[111] = moment_for
+lib[112] = set_expiry
+lib[113] = set_permits
+lib[114] = ttl_for
 end
 do
-local LONGEST_OUTAGE = lib[75]
-local keep_endless = lib[107]
-local client_of = lib[70]
-local acquire_keys = lib[4]
+local LONGEST_OUTAGE = lib[77]
+local keep_endless = lib[109]
+local client_of = lib[72]
+local acquire_keys = lib[3]
 local AFTER_ALL_TEXT = '\127' -- sorts after every printable ASCII character
 local acquires = {}
 local function entry(member, moment)
@@ -2635,17 +2786,17 @@ function acquires.keep(lease)
     end
   end
 end
-lib[113] = acquires
+lib[115] = acquires
 end
 do
-local acquires = lib[113]
-local keep_spare, prolong_spare, read_pulse = lib[76], lib[78], lib[79]
-local moment_after, set_expiry = lib[108], lib[110]
-local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[68], lib[69], lib[70],
-  lib[71], lib[72], lib[73]
-local lease_key, spare_key = lib[15], lib[22]
-local return_lease = lib[102]
-local recall, remember = lib[43], lib[44]
+local acquires = lib[115]
+local keep_spare, prolong_spare, read_pulse = lib[78], lib[80], lib[81]
+local moment_after, set_expiry = lib[110], lib[112]
+local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[70], lib[71], lib[72],
+  lib[73], lib[74], lib[75]
+local lease_key, spare_key = lib[14], lib[21]
+local return_lease = lib[104]
+local recall, remember = lib[42], lib[45]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
 local SHOWN_OF_A_CLIENT = 20 -- the most acquires of one client that a status lists
@@ -2716,7 +2867,7 @@ local function living_clients(lease)
   end
   return clients
 end
-local function holding_clients(lease)
+function membership.clients(lease)
   if lease.only_client then
     return {{name = lease.only_client}}
   end
@@ -2762,7 +2913,7 @@ local function list_acquires(lease)
   if lease.listed then
     return
   end
-  acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
+  acquires.clear(lease) -- a lease that has ended in a format before 5 has left the lists behind
   if lease.only_member then
     list_only_acquire(lease)
   else
@@ -2972,9 +3123,13 @@ function membership.has_client(lease, member)
   local client = client_of(member)
   return with_grace(client, end_of_client(lease, client)) > NOW
 end
+function membership.end_of(lease, member)
+  local client = client_of(member)
+  return math.min(with_grace(client, end_of_client(lease, client)), end_of_lease(lease))
+end
 function membership.pods(lease)
   local uids = {}
-  for _, client in ipairs(holding_clients(lease)) do
+  for _, client in ipairs(membership.clients(lease)) do
     uids[uid_of(client.name)] = true
   end
   return uids
@@ -3011,7 +3166,7 @@ local function living_acquires(lease, client)
   return names
 end
 function membership.list(lease)
-  local clients = holding_clients(lease)
+  local clients = membership.clients(lease)
   local texts, further_names_left = {}, MEMBERS_LIMIT - #clients
   for _, client in ipairs(clients) do
     local names = living_acquires(lease, client.name)
@@ -3024,11 +3179,11 @@ function membership.list(lease)
   end
   return texts
 end
-lib[114] = membership
+lib[116] = membership
 end
 do
-local MEMBERS_LIMIT = lib[69]
-local membership = lib[114]
+local MEMBERS_LIMIT = lib[71]
+local membership = lib[116]
 local STEPS_LISTED = 100
 local LEFT_PODS_LISTED = 20
 local LINES_PER_ITERATION = 20
@@ -3163,17 +3318,16 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = line
   end
 end
-lib[115] = hold_pods
+lib[117] = hold_pods
 end
 do
-local hold_pods = lib[115]
-local HISTORY_LENGTH = lib[28]
-local legacy = lib[3]
-local membership = lib[114]
-local hold_key, holds_key, meta_of, split_id = lib[10], lib[11], lib[16], lib[24]
-local lifecycle, object_named = lib[97], lib[100]
+local hold_pods = lib[117]
+local HISTORY_LENGTH = lib[27]
+local membership = lib[116]
+local hold_key, holds_key, meta_of, split_id = lib[9], lib[10], lib[15], lib[23]
+local lifecycle, object_named = lib[99], lib[102]
 local FIELDS, records = lib[1], lib[2]
-local slots = lib[83]
+local slots = lib[85]
 local WEEK = 604800000
 local MOST_RECORDS = 1000 -- of an object with all its keys
 local MOST_SHOWN = 50 -- records in a reply
@@ -3329,6 +3483,12 @@ end
 local function may_be_overtaken(hold)
   return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
 end
+function hold_records.superseded_score()
+  return -NOW
+end
+function hold_records.read_score(score)
+  return math.abs(score), score < 0
+end
 local function update_state(hold)
   local is_held = hold.lease and hold.lease.is_hold
   local is_tracked = hold.seen
@@ -3341,7 +3501,7 @@ local function update_state(hold)
   if is_held then
     hold_records.activate(hold)
   elseif is_tracked then
-    local last_held_at, is_superseded = legacy.read_hold_score(hold.seen)
+    local last_held_at, is_superseded = hold_records.read_score(hold.seen)
     hold.state = is_superseded and 'superseded' or 'lost'
     hold.ended = hold.ended or text(last_held_at)
   elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then
@@ -3354,7 +3514,7 @@ local function superseded_at(hold)
   if not hold.seen then
     return tonumber(hold.ended)
   end
-  local moment = legacy.read_hold_score(hold.seen)
+  local moment = hold_records.read_score(hold.seen)
   return moment
 end
 local function forget_loss_after_reset(hold)
@@ -3441,21 +3601,20 @@ function hold_records.restore(hold)
     return
   end
   if hold.state == 'superseded' then
-    hold_records.track(hold, legacy.superseded_score())
+    hold_records.track(hold, hold_records.superseded_score())
   else
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
-lib[116] = hold_records
+lib[118] = hold_records
 end
 do
-local hold_pods = lib[115]
-local hold_records = lib[116]
-local record = lib[36]
-local legacy = lib[3]
-local member_name = lib[72]
-local membership = lib[114]
-local holds_key = lib[11]
+local hold_pods = lib[117]
+local hold_records = lib[118]
+local record = lib[35]
+local member_name = lib[74]
+local membership = lib[116]
+local holds_key = lib[10]
 local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
 function holds.let_go(hold, reason)
@@ -3494,7 +3653,7 @@ function holds.supersede(object, holder, run)
   hold.outcome = nil
   hold.token = hold.token or '0' -- it may never have had a lease
   hold.run = hold.run or run
-  hold_records.track(hold, legacy.superseded_score()) -- sets `hold.seen` to minus NOW
+  hold_records.track(hold, hold_records.superseded_score()) -- sets `hold.seen` to minus NOW
   hold_records.save(hold)
 end
 local function forget_run(hold)
@@ -3540,7 +3699,7 @@ local function needs_rerun(hold, request)
   if hold.state == 'active' or not is_tracked then
     return false
   end
-  local last_held_at = legacy.read_hold_score(hold.seen)
+  local last_held_at = hold_records.read_score(hold.seen)
   return last_held_at >= request.rerun_at
 end
 local function has_former_lease(hold)
@@ -3652,15 +3811,15 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[117] = holds
+lib[119] = holds
 end
 do
-local hold_records = lib[116]
-local holds = lib[117]
-local record, set = lib[36], lib[38]
-local membership = lib[114]
-local lease_key = lib[15]
-local in_use, lifecycle = lib[95], lib[97]
+local hold_records = lib[118]
+local holds = lib[119]
+local record, set = lib[35], lib[37]
+local membership = lib[116]
+local lease_key = lib[14]
+local in_use, lifecycle = lib[97], lib[99]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
 local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 local max_hold = {}
@@ -3677,9 +3836,9 @@ function max_hold.check(object, holder)
   if not limit then
     return math.huge
   end
-  local since, overdue, is_hold = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold'))
+  local since, overdue = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue'))
   local granted_at, marked_at = tonumber(since), tonumber(overdue)
-  if marked_at and not is_hold then
+  if marked_at then
     return math.min(marked_at, NOW)
   elseif not granted_at then
     return math.huge
@@ -3689,8 +3848,11 @@ function max_hold.check(object, holder)
   mark_overdue(object, holder)
   return NOW
 end
+function max_hold.renewable_until(overdue_at)
+  return overdue_at + STOP_TIME
+end
 function max_hold.is_out_of_time(object, holder)
-  return max_hold.check(object, holder) + STOP_TIME <= NOW
+  return max_hold.renewable_until(max_hold.check(object, holder)) <= NOW
 end
 function max_hold.next_moment(object)
   local limit = object.epoch and tonumber(object.features.maxhold)
@@ -3719,11 +3881,10 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[118] = max_hold
+lib[120] = max_hold
 end
 do
-local set = lib[38]
-local legacy = lib[3]
+local set = lib[37]
 local REST_OF_SECOND = 999 -- ms
 local newest = {}
 function newest.of(object)
@@ -3739,8 +3900,14 @@ function newest.put(object, request, stops)
   set(object, 'latest', text(request.time) .. ' ' .. request.work .. ' ' .. stops .. ' ' .. request.holder)
   object.changed = true
 end
+function newest.deferred_stop(token)
+  return '0' .. token
+end
+function newest.is_from_kubernetes(time)
+  return time % 1000 == 0
+end
 function newest.is_before(time, other)
-  if legacy.is_from_kubernetes(time) then -- it is a whole second, which only the times of Jobs are
+  if newest.is_from_kubernetes(time) then
     return time + REST_OF_SECOND < other
   end
   return time < other
@@ -3752,14 +3919,14 @@ end
 function newest.stops(object, token)
   return object.conflict == 'Replace' and newest.of(object).stops == token
 end
-lib[119] = newest
+lib[121] = newest
 end
 do
-local copy_pod, is_uninvited = lib[63], lib[64]
-local record, wake = lib[36], lib[39]
-local read_members = lib[73]
-local guest_of, is_parked, lease_key, request_key, wake_key = lib[8], lib[14], lib[15], lib[20], lib[26]
-local entry_of, object_named = lib[91], lib[100]
+local is_uninvited = lib[66]
+local record, wake = lib[35], lib[38]
+local read_members = lib[75]
+local is_parked, lease_key, request_key, wake_key = lib[13], lib[14], lib[19], lib[25]
+local entry_of, object_named = lib[93], lib[102]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
@@ -3788,10 +3955,10 @@ end
 local function read_request(id)
   local holder, items, priority, seq, since, aged, ttl,
     pod, uid, node, look, moves, guest_pod, guest_uid,
-    client, followed, time, work, format, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
+    client, followed, time, work, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
     'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl',
     'pod', 'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid',
-    'client', 'followed', 'time', 'work', 'format', 'competitor', 'hold', 'winner', 'listener'))
+    'client', 'followed', 'time', 'work', 'competitor', 'hold', 'winner', 'listener'))
   if not holder then
     return nil
   end
@@ -3799,7 +3966,7 @@ local function read_request(id)
     id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
     since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
     pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
-    client = client or '', followed = followed, time = tonumber(time), work = work or '', format = format,
+    client = client or '', followed = followed, time = tonumber(time), work = work or '',
     competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
   return request
@@ -3860,9 +4027,6 @@ local function confirm(object, holder, request_id)
   if not request_id then
     return
   end
-  if guest_of(holder) then
-    copy_pod(request_key(request_id), lease_key(object, holder))
-  end
   wake_followers(request_id)
   call('UNLINK', request_key(request_id), wake_key(request_id))
 end
@@ -3914,20 +4078,13 @@ local function invite_back(id)
   call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
-local function is_too_old(object, request)
-  return object.slots and not request.format and not is_parked(request.id)
-end
-local function skip(object, holder, reason)
+local function skip(object, holder)
   leave_queue(object, holder)
-  if reason then
-    record(object, 'ejected', holder, '', '', reason)
-  else
-    record(object, 'abandoned', holder, '', '')
-  end
+  record(object, 'abandoned', holder, '', '')
   object.skipped = object.skipped + 1
 end
-local function drop_everywhere(object, holder, request, reason)
-  skip(object, holder, reason)
+local function drop_everywhere(object, holder, request)
+  skip(object, holder)
   for _, item in ipairs(request.items) do
     local other = object_named(item.id)
     local entry = entry_of(other, request)
@@ -3963,11 +4120,6 @@ local function request_of(object, holder)
     invite_back(id)
     return nil
   end
-  if is_too_old(object, request) then
-    try('HSET', request_key(id), 'cancelled', '1')
-    drop_everywhere(object, holder, request, 'its client is too old for slots: upgrade it')
-    return nil
-  end
   local is_abandoned = not request.followed and is_dead(object, id)
   if is_abandoned or is_uninvited(holder) then
     drop_everywhere(object, holder, request)
@@ -3998,26 +4150,25 @@ local function promote(object)
     end
   end
 end
-lib[120] = confirm
-lib[121] = followers_of
-lib[122] = forget_waiter
-lib[123] = gone_from
-lib[124] = invite_back
-lib[125] = is_too_old
-lib[126] = leave_queue
-lib[127] = order_of
-lib[128] = promote
-lib[129] = is_listening
-lib[130] = read_request
-lib[131] = request_of
-lib[132] = waiter_row
-lib[133] = wake_followers
+lib[122] = confirm
+lib[123] = followers_of
+lib[124] = forget_waiter
+lib[125] = gone_from
+lib[126] = invite_back
+lib[127] = leave_queue
+lib[128] = order_of
+lib[129] = promote
+lib[130] = is_listening
+lib[131] = read_request
+lib[132] = request_of
+lib[133] = waiter_row
+lib[134] = wake_followers
 end
 do
-local namespace_of = lib[18]
-local head_of, terms_of = lib[94], lib[103]
-local request_of = lib[131]
-local shares = lib[67]
+local namespace_of = lib[17]
+local head_of, terms_of = lib[96], lib[105]
+local request_of = lib[132]
+local shares = lib[69]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
   local has_blocker = passed[namespace] and passed[namespace].blocker
@@ -4121,16 +4272,16 @@ local function has_contender(object, holder)
     or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
     or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
-lib[134] = BACKFILL_SCAN
-lib[135] = has_contender
-lib[136] = next_contender
+lib[135] = BACKFILL_SCAN
+lib[136] = has_contender
+lib[137] = next_contender
 end
 do
-local record, set, wake = lib[36], lib[38], lib[39]
-local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local drop_lease, entry_of, head_of, object_named, terms_of = lib[89], lib[91], lib[94], lib[100], lib[103]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[122], lib[123], lib[124],
-  lib[129], lib[130]
+local record, set, wake = lib[35], lib[37], lib[38]
+local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[91], lib[93], lib[96], lib[102], lib[105]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[124], lib[125], lib[126],
+  lib[130], lib[131]
 local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
 local CHECKED_AT_ONCE = 500 -- claims
@@ -4255,22 +4406,22 @@ local function stand_guard(object, asks_in)
   try('HSET', object.meta, 'guarded', text(NOW + latest))
   return latest
 end
-lib[137] = call_guard
-lib[138] = check_grants
-lib[139] = note_offer
-lib[140] = stand_guard
-lib[141] = test_next_waiters
+lib[138] = call_guard
+lib[139] = check_grants
+lib[140] = note_offer
+lib[141] = stand_guard
+lib[142] = test_next_waiters
 end
 do
-local next_contender = lib[136]
-local record, set, wake = lib[36], lib[38], lib[39]
-local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
-local newest = lib[119]
-local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[91], lib[92], lib[93], lib[96],
-  lib[100], lib[103]
-local is_too_old, leave_queue, order_of, promote = lib[125], lib[126], lib[127], lib[128]
-local shares = lib[67]
-local slot_pauses = lib[82]
+local next_contender = lib[137]
+local record, set, wake = lib[35], lib[37], lib[38]
+local guest_of, lease_key, namespace_of, request_key = lib[7], lib[14], lib[17], lib[19]
+local newest = lib[121]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[93], lib[94], lib[95], lib[98],
+  lib[102], lib[105]
+local leave_queue, order_of, promote = lib[127], lib[128], lib[129]
+local shares = lib[69]
+local slot_pauses = lib[84]
 local function is_narrower(one, other)
   if one.narrowness == other.narrowness then
     return one.object.id < other.object.id
@@ -4409,7 +4560,6 @@ local function is_hopeless(object, request, permits)
     or object.done -- it is a Once that was completed
     or is_too_large(object, permits)
     or newest.supersedes(object, request.time) -- its `onConflict` prefers a newer request
-    or is_too_old(object, request) -- it has slots, which the request's client does not know
 end
 local function has_other_request(object, request)
   local holder = entry_of(object, request)
@@ -4471,25 +4621,25 @@ local function settle(request, served_object)
   end
   return false, move(request, places, places[#places].object)
 end
-lib[142] = enter_queue
-lib[143] = is_placed
-lib[144] = mark_waiter
-lib[145] = places_for
-lib[146] = settle
-lib[147] = stands_in
-lib[148] = sticking_point
+lib[143] = enter_queue
+lib[144] = is_placed
+lib[145] = mark_waiter
+lib[146] = places_for
+lib[147] = settle
+lib[148] = stands_in
+lib[149] = sticking_point
 end
 do
-local pod_fields = lib[65]
-local note_awaited, record, wake = lib[34], lib[36], lib[39]
-local key_lists = lib[45]
-local MEMBER, MEMBERS_LIMIT = lib[68], lib[69]
-local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
-local entry_of, object_named, terms_of = lib[91], lib[100], lib[103]
-local enter_queue, is_placed, places_for, stands_in = lib[142], lib[143], lib[145], lib[147]
+local pod_fields = lib[67]
+local note_awaited, record, wake = lib[33], lib[35], lib[38]
+local key_lists = lib[46]
+local MEMBER, MEMBERS_LIMIT = lib[70], lib[71]
+local is_parked, lease_key, request_key, sequence_key, wake_key = lib[13], lib[14], lib[19], lib[20], lib[25]
+local entry_of, object_named, terms_of = lib[93], lib[102], lib[105]
+local enter_queue, is_placed, places_for, stands_in = lib[143], lib[144], lib[146], lib[148]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[121], lib[126], lib[130], lib[133]
-local FORMAT = '4' -- the version of a stored request
+local followers_of, leave_queue, read_request, wake_followers = lib[123], lib[127], lib[131], lib[134]
+local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
@@ -4712,17 +4862,17 @@ local function join_queues(request, stored)
     end
   end
 end
-lib[149] = await_creation
-lib[150] = challenge
-lib[151] = drop_outdated
-lib[152] = follow
-lib[153] = join_queues
-lib[154] = keep_request
-lib[155] = leader_of
-lib[156] = leave_queues
-lib[157] = conflict_fields
-lib[158] = pass_place
-lib[159] = use_reservation
+lib[150] = await_creation
+lib[151] = challenge
+lib[152] = drop_outdated
+lib[153] = follow
+lib[154] = join_queues
+lib[155] = keep_request
+lib[156] = leader_of
+lib[157] = leave_queues
+lib[158] = conflict_fields
+lib[159] = pass_place
+lib[160] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -4775,16 +4925,15 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[160] = competitors
+lib[161] = competitors
 end
 do
-local competitors = lib[160]
-local leader_of = lib[155]
-local legacy = lib[3]
-local is_parked = lib[14]
-local newest = lib[119]
-local read_request = lib[130]
-local memory_key, recall = lib[41], lib[43]
+local competitors = lib[161]
+local leader_of = lib[156]
+local is_parked = lib[13]
+local newest = lib[121]
+local read_request = lib[131]
+local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
 local ages = {}
@@ -4806,7 +4955,7 @@ local function newest_time(items)
 end
 local function time_of_request(request, items, waits_since)
   local time = waits_since or newest_time(items)
-  if legacy.is_from_kubernetes(time) then
+  if newest.is_from_kubernetes(time) then
     time = time + 1
   end
   if request.work ~= '' then
@@ -4842,14 +4991,7 @@ local function time_of_hold(request, items)
     end
   end
   local recorded = dated_record(continued, request.work)
-  local time = recorded and recorded.time or request.time
-  for _, item in ipairs(items) do
-    local latest = newest.of(item.object)
-    if latest.holder == request.holder then -- release 0.2.0 may have dated the hold by another of its Jobs
-      time = math.max(time, latest.time)
-    end
-  end
-  return time
+  return recorded and recorded.time or request.time
 end
 local function note_parked_hold(request, items)
   for _, item in ipairs(items) do
@@ -4921,20 +5063,19 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[161] = ages
+lib[162] = ages
 end
 do
-local ages = lib[161]
-local competitors = lib[160]
-local conflict_fields, leave_queues = lib[157], lib[156]
-local holds = lib[117]
-local record, wake = lib[36], lib[39]
-local legacy = lib[3]
-local membership = lib[114]
-local request_key = lib[20]
-local newest = lib[119]
-local read_request, wake_followers = lib[130], lib[133]
-local memory_key, recall = lib[41], lib[43]
+local ages = lib[162]
+local competitors = lib[161]
+local conflict_fields, leave_queues = lib[158], lib[157]
+local holds = lib[119]
+local record, wake = lib[35], lib[38]
+local membership = lib[116]
+local request_key = lib[19]
+local newest = lib[121]
+local read_request, wake_followers = lib[131], lib[134]
+local memory_key, recall = lib[40], lib[42]
 local WEEK = 604800000 -- ms
 local conflicts = {}
 local function holder_of(object)
@@ -5012,23 +5153,16 @@ function conflicts.lose(request, object)
   return winner
 end
 local function waiting_requests(object)
-  local ids = members(entrants_key(object), 0, LONGEST_ARGS)
-  for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-    local id = call('HGET', object.waiting, holder)
-    if id then
-      ids[#ids + 1] = id
+  local requests = {}
+  for _, id in ipairs(members(entrants_key(object), 0, LONGEST_ARGS)) do
+    if not may_go_on() then
+      break
     end
-  end
-  local requests, is_read = {}, {}
-  for _, id in ipairs(ids) do
-    if not is_read[id] and may_go_on() then
-      local request = read_request(id)
-      if request and not request.winner then
-        requests[#requests + 1] = request
-      else
-        call('ZREM', entrants_key(object), id)
-      end
-      is_read[id] = true
+    local request = read_request(id)
+    if request and not request.winner then
+      requests[#requests + 1] = request
+    else
+      call('ZREM', entrants_key(object), id)
     end
   end
   return requests
@@ -5039,21 +5173,23 @@ local function holding_lease(object)
 end
 local function stop_outdated_holder(object, is_wanted)
   if object.conflict ~= 'Replace' or object.pause then
-    return
+    return false
   end
   local lease = holding_lease(object)
   if not lease then
-    return
+    return false
   end
   local latest = newest.of(object)
-  local is_still_to_be_asked = latest.stops == legacy.deferred_stop(lease.token)
+  local is_still_to_be_asked = latest.stops == newest.deferred_stop(lease.token)
   if is_still_to_be_asked and (is_wanted or #waiting_requests(object) > 0) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
     if lease.is_hold then
       holds.supersede(object, lease.holder)
+      return true
     end
   end
+  return false
 end
 local function dismiss_losers(object)
   local has_loser = false
@@ -5061,9 +5197,7 @@ local function dismiss_losers(object)
     local winner = winner_over(object, request)
     if winner and may_go_on() then
       leave_queues(request)
-      if request.competitor then -- a client of release 0.2.0 has none, and records its loss when it asks again
-        record_loss(object, request, winner)
-      end
+      record_loss(object, request, winner)
       wake(request.id, 'look')
       wake_followers(request.id) -- the holder's further requests, which wait behind this one
       has_loser = true
@@ -5072,13 +5206,13 @@ local function dismiss_losers(object)
   return has_loser
 end
 function conflicts.review(object, is_wanted)
-  stop_outdated_holder(object, is_wanted)
+  local has_ended_hold = stop_outdated_holder(object, is_wanted)
   if not object.needs_review then -- the functions below set this when they change the newest request
-    return false
+    return has_ended_hold
   end
   local has_loser = dismiss_losers(object)
   object.needs_review = false
-  return has_loser
+  return has_ended_hold or has_loser
 end
 function conflicts.note_grant(object, request)
   if not object.conflict then
@@ -5097,11 +5231,15 @@ local function note_if_newest(object, request)
   if object.conflict ~= 'Skip' and request.time > former.time then
     local stops = former.stops
     if lease and lease.token ~= former.stops and newest.is_before(former.time, request.time) then
-      stops = legacy.deferred_stop(lease.token)
+      stops = newest.deferred_stop(lease.token)
     end
     newest.put(object, request, stops)
     object.needs_review = true
   end
+end
+function conflicts.keep_entrant(object, request)
+  call('ZADD', entrants_key(object), text(NOW), request.id)
+  call('PEXPIRE', entrants_key(object), WEEK)
 end
 function conflicts.enter(request)
   for _, item in ipairs(ages.contested(request)) do
@@ -5112,34 +5250,28 @@ function conflicts.enter(request)
       call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
     conflicts.review(object, request.time > 0) -- a request with the time 0 only queues, and stops no holder
-    call('ZADD', entrants_key(object), text(NOW), request.id)
-    call('PEXPIRE', entrants_key(object), WEEK)
+    conflicts.keep_entrant(object, request)
   end
 end
-lib[162] = conflicts
+lib[163] = conflicts
 end
 do
-local record, set, wake = lib[36], lib[38], lib[39]
-local guest_of = lib[8]
-local entry_of, is_too_large, object_named = lib[91], lib[96], lib[100]
-local leave_queue, request_of = lib[126], lib[131]
+local leave_queues = lib[157]
+local record, set, wake = lib[35], lib[37], lib[38]
+local guest_of = lib[7]
+local entry_of, is_too_large, object_named = lib[93], lib[98], lib[102]
+local leave_queue, request_of = lib[127], lib[132]
 local BATCH = 500 -- waiters that are read at once
 local function must_ask_again(object, request)
-  local is_unjudged = object.conflict and request.format and not request.competitor
+  local is_unjudged = object.conflict and not request.competitor
   local must_rejoin_others = object.is_new and #request.items > 1
   return is_unjudged or must_rejoin_others
-end
-local function leave_all_queues(request)
-  for _, item in ipairs(request.items) do
-    local object = object_named(item.id)
-    leave_queue(object, entry_of(object, request))
-  end
 end
 local function eject_if_too_large(object, holder, request)
   for _, item in ipairs(request.items) do
     if item.id == object.id then
       if is_too_large(object, item.permits) then
-        leave_all_queues(request)
+        leave_queues(request)
         record(object, 'ejected', holder, '', text(item.permits), '')
         wake(request.id, 'look')
         return true
@@ -5183,24 +5315,25 @@ local function eject_all(object)
     end
   end
 end
-lib[163] = eject_all
+lib[164] = eject_all
 end
 do
-local check_grants, note_offer = lib[138], lib[139]
-local conflicts = lib[162]
-local BACKFILL_SCAN, next_contender = lib[134], lib[136]
-local eject_all = lib[163]
-local set, wake = lib[38], lib[39]
-local key_lists = lib[45]
-local grant, moment_after, ttl_for = lib[106], lib[108], lib[112]
-local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local entry_of, in_use, object_named, terms_of = lib[91], lib[95], lib[100], lib[103]
-local mark_waiter, settle = lib[144], lib[146]
-local plain = lib[62]
-local leave_queue, promote, read_request, wake_followers = lib[126], lib[128], lib[130], lib[133]
-local shares = lib[67]
+local check_grants, note_offer = lib[139], lib[140]
+local conflicts = lib[163]
+local BACKFILL_SCAN, next_contender = lib[135], lib[137]
+local eject_all = lib[164]
+local set, wake = lib[37], lib[38]
+local key_lists = lib[46]
+local grant, moment_after, ttl_for = lib[108], lib[110], lib[114]
+local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
+local entry_of, in_use, object_named, terms_of = lib[93], lib[97], lib[102], lib[105]
+local mark_waiter, settle = lib[145], lib[147]
+local plain = lib[65]
+local leave_queue, promote, read_request, wake_followers = lib[127], lib[129], lib[131], lib[134]
+local shares = lib[69]
 local FEATURES_OF_MESSAGE = {
-  cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
+  cap = true, conflict = {Skip = true, KeepNewest = true}, defaultkeyttl = true, done = true, keyttl = true,
+  limit = true, paused = true,
 }
 local function count_wait(object, request)
   local terms = terms_of(object)
@@ -5302,7 +5435,7 @@ local function serve_queue(object)
 end
 local function serve()
   repeat
-    local has_progressed = false
+    local must_repeat = false
     for _, object in ipairs(OBJECTS) do -- the list grows if a waiter names further objects
       if object.has_new_spec then
         eject_all(object) -- removes the waiters that the new spec rules out
@@ -5310,24 +5443,26 @@ local function serve()
       if object.waiters > 0 then
         check_grants(object) -- takes back the grants of waiters that are gone
         promote(object) -- moves those that have waited for `maxBypass` to the front
-        has_progressed = serve_queue(object) or has_progressed
+        if serve_queue(object) and #OBJECTS > 1 then -- a single object has no other to unblock
+          must_repeat = true
+        end
       end
-      if object.conflict and object.epoch then
-        has_progressed = conflicts.review(object) or has_progressed -- ends the waiters that lose under `onConflict`
+      if object.conflict and object.epoch and conflicts.review(object) then
+        must_repeat = true
       end
     end
-  until not has_progressed or #OBJECTS == 1 -- a single object has no other to unblock
+  until not must_repeat
 end
-lib[164] = serve
+lib[165] = serve
 end
 do
-local call_guard, test_next_waiters = lib[137], lib[141]
-local announce, set, wake = lib[29], lib[38], lib[39]
-local max_hold = lib[118]
-local request_key = lib[20]
-local conclude, head_of, in_use, next_expiry, terms_of = lib[88], lib[94], lib[95], lib[98], lib[103]
-local slot_pauses = lib[82]
-local serve = lib[164]
+local call_guard, test_next_waiters = lib[138], lib[142]
+local announce, set, wake = lib[28], lib[37], lib[38]
+local max_hold = lib[120]
+local request_key = lib[19]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[90], lib[96], lib[97], lib[100], lib[105]
+local slot_pauses = lib[84]
+local serve = lib[165]
 local WATCHERS = 6
 local STAGGER = 25 -- ms between the looks of one watcher and the next
 local NEVER = -1 -- in place of the ms until a look
@@ -5432,29 +5567,29 @@ local function finish()
     end
   end
 end
-lib[165] = WATCHERS
-lib[166] = finish
-lib[167] = look_again
-lib[168] = next_moment
-lib[169] = note_look
+lib[166] = WATCHERS
+lib[167] = finish
+lib[168] = look_again
+lib[169] = next_moment
+lib[170] = note_look
 end
 do
-local competitors = lib[160]
-local record, save, wake = lib[36], lib[37], lib[39]
-local key_lists = lib[45]
-local keys = lib[49]
-local acquire_keys, index_key, lease_key = lib[4], lib[13], lib[15]
-local pauses = lib[81]
-local drop_lease, lifecycle = lib[89], lib[97]
-local plain = lib[62]
+local competitors = lib[161]
+local record, save, wake = lib[35], lib[36], lib[38]
+local key_lists = lib[46]
+local keys = lib[51]
+local acquire_keys, index_key, lease_key = lib[3], lib[12], lib[14]
+local pauses = lib[83]
+local drop_lease, lifecycle = lib[91], lib[99]
+local plain = lib[65]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[126]
-local next_epoch, recall, remember = lib[42], lib[43], lib[44]
-local shares = lib[67]
-local slots = lib[83]
+local leave_queue = lib[127]
+local next_epoch, recall, remember = lib[41], lib[42], lib[45]
+local shares = lib[69]
+local slots = lib[85]
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
-local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'}
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach', 'resumes'}
 local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
 local function run_on_each(redis_keys, command, ...)
   for _, key in ipairs(redis_keys) do
@@ -5544,22 +5679,39 @@ function lifecycle.leave_leases(object)
   strip_hash(object)
   run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
   call('SREM', index_key(), object.id)
-  key_lists.leave(object.meta)
+  key_lists.leave(object.meta, NOW + MEMORY_TTL)
   return true
+end
+function lifecycle.keep_left_leases(object, lease_end)
+  if object.epoch and not object.is_orphan then
+    return
+  end
+  local moment = math.max(NOW + MEMORY_TTL, lease_end < math.huge and lease_end or 0)
+  if object.is_orphan then
+    call('PEXPIREAT', object.parent, text(moment), 'GT')
+    key_lists.leave(object.parent, NOW + call('PTTL', object.parent))
+  elseif not object.parent then
+    run_on_each(holding_parts(object), 'PEXPIREAT', text(moment), 'GT')
+  end
 end
 function lifecycle.former_epoch(object)
   return call('HGET', object.meta, 'former') or object.epoch
 end
 local function take_over_leases(object, former)
+  for _, holder in ipairs(members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)) do
+    if not call('HGET', lease_key(object, holder), 'token') then
+      drop_lease(object, holder)
+    end
+  end
   run_on_endless_leases(object, 'PERSIST')
   run_on_each(holding_parts(object), 'PERSIST')
-  key_lists.take_over(object.meta)
+  key_lists.end_with_last_key(object.meta)
   call('HSET', object.meta, 'former', former)
 end
 local function discard_leases_and_pauses(object)
   lifecycle.drop_leases(object)
   call('UNLINK', object.leases, object.weights)
-  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses', 'resumes')
   slots.define(object, object.slots and object.slots.list) -- reads its named permits again, now free and unpaused
   competitors.clear(object)
   pauses.load(object, false)
@@ -5654,10 +5806,10 @@ function lifecycle.create(object, spec)
 end
 end
 do
-local HISTORY_LENGTH, announce_at = lib[28], lib[30]
-local member_name = lib[72]
-local plain = lib[62]
-local note_pod = lib[66]
+local HISTORY_LENGTH, announce_at = lib[27], lib[29]
+local member_name = lib[74]
+local plain = lib[65]
+local note_pod = lib[68]
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local AT_SIGN, SLASH = 64, 47 -- the bytes of '@' and '/'
 local FIRST_OPTION = 10 -- its position in the arguments of permit_acquire
@@ -5860,20 +6012,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', NO_NEXT_CHANGE}
 end
-lib[170] = acquire_shortcut
-lib[171] = release_shortcut
+lib[171] = acquire_shortcut
+lib[172] = release_shortcut
 end
 do
-local finish = lib[166]
-local announce, record = lib[29], lib[36]
-local USES = lib[48]
-local client_of = lib[70]
-local membership = lib[114]
-local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local conclude, object_for, return_lease = lib[88], lib[99], lib[102]
-local forget_waiter = lib[122]
-local recall, remember = lib[43], lib[44]
-local release_shortcut = lib[171]
+local finish = lib[167]
+local announce, record = lib[28], lib[35]
+local USES = lib[50]
+local client_of = lib[72]
+local membership = lib[116]
+local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
+local conclude, object_for, return_lease = lib[90], lib[101], lib[104]
+local forget_waiter = lib[124]
+local recall, recall_reply, remember = lib[42], lib[43], lib[45]
+local release_shortcut = lib[172]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
@@ -5965,7 +6117,7 @@ local function may_be_relied_on(object, holder, token, member)
   return is_joined_or_restored or not lease.only_member
 end
 local function release(object, request_id, holder, token, member, scope)
-  local first_code = recall(object, request_id)
+  local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
@@ -6006,19 +6158,19 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[166]
-local keep_spare = lib[76]
-local hold_pods = lib[115]
-local hold_records = lib[116]
-local announce = lib[29]
-local USES = lib[48]
-local moment_after, set_expiry = lib[108], lib[110]
-local max_hold = lib[118]
-local client_of = lib[70]
-local membership = lib[114]
-local STARTED, conclude, object_for = lib[86], lib[88], lib[99]
-local confirm = lib[120]
-local function renew_alone(lease, member, ttl, ends)
+local finish = lib[167]
+local keep_spare = lib[78]
+local hold_pods = lib[117]
+local hold_records = lib[118]
+local announce = lib[28]
+local USES = lib[50]
+local moment_after, set_expiry = lib[110], lib[112]
+local max_hold = lib[120]
+local client_of = lib[72]
+local membership = lib[116]
+local STARTED, conclude, lifecycle, object_for = lib[88], lib[90], lib[99], lib[101]
+local confirm = lib[122]
+local function renew_alone(lease, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
   if ttl ~= lease.ttl then
@@ -6026,10 +6178,6 @@ local function renew_alone(lease, member, ttl, ends)
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
-    if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
-      local client_part = string.match(member, '^%S* %S* (%S*)')
-      call('HSET', lease.key, 'client', client_part or '')
-    end
   end
   if lease.uid then
     keep_spare(object, holder, ends)
@@ -6062,7 +6210,7 @@ local function extend(lease, token, ttl, member, by_name)
     membership.set(lease, 'byname', '1')
   end
   if is_alone then
-    renew_alone(lease, member, ttl, ends)
+    renew_alone(lease, ttl, ends)
   elseif member then
     membership.renew(lease, member, ends)
   else
@@ -6088,6 +6236,9 @@ local function renew(object, holder, token, ttl, member, ends_with_pod, by_name)
     ttl = lease.ttl
   end
   local ends = extend(lease, token, ttl, member, by_name)
+  if ends_with_pod then
+    lifecycle.keep_left_leases(object, ends) -- if its custom resource was deleted
+  end
   local reply = {'renewed', -1, lease.token, until_moment(ends), lease.permits, lease.slots or nil}
   if lease.claimed then
     return reply, ends
@@ -6121,12 +6272,33 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish = lib[166]
-local moment_after, set_expiry = lib[108], lib[110]
-local membership = lib[114]
-local newest = lib[119]
-local check_count, entry_of, object_named = lib[87], lib[91], lib[100]
-local confirm = lib[120]
+local set_expiry = lib[112]
+local membership = lib[116]
+local binding = {}
+function binding.mark(lease, grace, installation)
+  membership.set(lease, 'grace', text(grace))
+  membership.set(lease, 'installation', installation)
+end
+function binding.bind(lease, member, grace, installation)
+  local object = lease.object
+  if lease.only_member == member then
+    set_expiry(object, lease.holder, math.huge)
+  else
+    membership.renew(lease, member, math.huge)
+  end
+  binding.mark(lease, grace, installation)
+  object.span = nil
+end
+lib[173] = binding
+end
+do
+local binding = lib[173]
+local finish = lib[167]
+local moment_after, set_expiry = lib[110], lib[112]
+local membership = lib[116]
+local newest = lib[121]
+local check_count, entry_of, object_named = lib[89], lib[93], lib[102]
+local confirm = lib[122]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
@@ -6136,18 +6308,6 @@ local function own_lease(object, request)
     return nil
   end
   return lease
-end
-local function bind(lease, member, grace, installation)
-  local object = lease.object
-  if lease.only_member == member then
-    set_expiry(object, lease.holder, math.huge)
-    membership.set(lease, 'ttl', '0')
-  else
-    membership.renew(lease, member, math.huge)
-  end
-  membership.set(lease, 'grace', text(grace))
-  membership.set(lease, 'installation', installation)
-  object.span = nil
 end
 operation('permit_bind', FREES, function()
   local holder, member, request_id, _, installation = unpack(ARGV, 1, FIRST_OBJECT - 1)
@@ -6169,7 +6329,10 @@ operation('permit_bind', FREES, function()
     if object.window then
       set_expiry(object, lease.holder, moment_after(object.window))
     else
-      bind(lease, member, grace, installation)
+      if lease.only_member == member then
+        membership.set(lease, 'ttl', '0') -- so that a restore after data loss gives it no expiry either
+      end
+      binding.bind(lease, member, grace, installation)
     end
     if lease.claimed then
       confirm(object, lease.holder, lease.request)
@@ -6183,11 +6346,106 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local record = lib[36]
-local membership = lib[114]
-local object_of_key, return_lease = lib[101], lib[102]
-local forget_waiter = lib[122]
+local binding = lib[173]
+local finish = lib[167]
+local membership = lib[116]
+local check_count, lifecycle, object_named = lib[89], lib[99], lib[102]
+local FIRST_OBJECT = 6 -- its position in ARGV
+local MOST_HOLDERS = 3
+local BIND_AT = 1 / 3 -- the part of the TTL that is left when a lease is bound
+local CHECK_AT = 0.3
+local function until_check(left, ttl)
+  return math.ceil(left - ttl * CHECK_AT)
+end
+local function lease_of(object, holder, member)
+  local lease = call('ZSCORE', object.leases, holder) and membership.read(object, holder)
+  if lease and not lease.claimed and membership.has_client(lease, member) then
+    return lease
+  end
+  return nil
+end
+local function prolong(lease, pod)
+  local moment = NOW + MEMORY_TTL
+  if not lease.only_client and membership.end_of(lease, pod.member) < moment then
+    membership.renew(lease, pod.member, moment)
+  end
+  membership.prolong(lease, moment)
+end
+local function ttl_of(lease)
+  local default_ttl = lease.object.ttl
+  if lease.only_client or default_ttl == 0 then
+    return lease.ttl
+  end
+  return lease.ttl > 0 and math.min(lease.ttl, default_ttl) or default_ttl
+end
+local function retain(lease, pod)
+  local object = lease.object
+  local is_bound = call('HGET', lease.key, 'grace')
+  local may_expire = not pod.may_bind and not is_bound
+  if may_expire then
+    return math.huge
+  elseif object.is_orphan then
+    prolong(lease, pod)
+    return math.huge
+  end
+  local ttl = ttl_of(lease)
+  local left = membership.end_of(lease, pod.member) - NOW
+  if left < math.huge and ttl > 0 and left > ttl * BIND_AT then
+    return until_check(left, ttl)
+  end
+  if left < math.huge or not is_bound or not object.epoch then
+    binding.bind(lease, pod.member, pod.grace, pod.installation)
+  end
+  return ttl > 0 and until_check(ttl, ttl) or math.huge -- a renewal may restore the TTL at any time
+end
+local function retain_at(object, pod)
+  local next_check, has_lease = math.huge, false
+  for _, holder in ipairs(pod.holders) do
+    local lease = lease_of(object, holder, pod.member)
+    if lease then
+      has_lease = true
+      next_check = math.min(next_check, retain(lease, pod))
+      lifecycle.keep_left_leases(object, membership.end_of(lease, pod.member))
+    end
+  end
+  if not has_lease and pod.may_bind and object.ttl > 0 then
+    next_check = until_check(object.ttl, object.ttl) -- the pod may get its lease at any time
+  end
+  return next_check
+end
+operation('permit_retain', FREES, function()
+  local member, _, installation, may_bind, holder_lines = unpack(ARGV, 1, FIRST_OBJECT - 1)
+  local pod = {
+    member = member, grace = whole(2, 'grace', 1), installation = installation, may_bind = may_bind == '1',
+    holders = {},
+  }
+  for holder in string.gmatch(holder_lines, '[^\n]+') do
+    if #pod.holders == MOST_HOLDERS then
+      error('KONDUCTOR a pod has at most ' .. MOST_HOLDERS .. ' holder names', 0)
+    end
+    table.insert(pod.holders, holder)
+  end
+  check_count(#ARGV - FIRST_OBJECT + 1) -- fails for too many objects
+  local code, next_check = 'renewed', math.huge
+  for i = FIRST_OBJECT, #ARGV do
+    local object = object_named(ARGV[i])
+    if not object.window then -- a rate limit only counts starts
+      next_check = math.min(next_check, retain_at(object, pod))
+    end
+    if not object.epoch or object.is_orphan then
+      code = 'absent'
+    end
+  end
+  finish()
+  return {code, next_check < math.huge and next_check or -1}
+end)
+end
+do
+local finish, next_moment = lib[167], lib[169]
+local record = lib[35]
+local membership = lib[116]
+local object_of_key, return_lease = lib[103], lib[104]
+local forget_waiter = lib[124]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -6231,13 +6489,13 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[166]
-local hold_records = lib[116]
-local holds = lib[117]
-local USES = lib[48]
-local moment_after = lib[108]
-local membership = lib[114]
-local object_for = lib[99]
+local finish = lib[167]
+local hold_records = lib[118]
+local holds = lib[119]
+local USES = lib[50]
+local moment_after = lib[110]
+local membership = lib[116]
+local object_for = lib[101]
 local function keep(hold, callers_seen)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
@@ -6279,12 +6537,12 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[166]
-local hold_pods = lib[115]
-local hold_records = lib[116]
-local holds = lib[117]
-local USES = lib[48]
-local object_for = lib[99]
+local finish = lib[167]
+local hold_pods = lib[117]
+local hold_records = lib[118]
+local holds = lib[119]
+local USES = lib[50]
+local object_for = lib[101]
 local FIELDS, records = lib[1], lib[2]
 local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
@@ -6314,26 +6572,28 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[166]
-local record = lib[36]
-local object_of_key = lib[101]
-local recall, remember = lib[43], lib[44]
+local finish = lib[167]
+local record = lib[35]
+local object_of_key = lib[103]
+local recall_reply, remember = lib[43], lib[45]
 operation('permit_lost', GROWS, function()
   local request_id, holder, token, detail = unpack(ARGV, 1, 4)
   local object = object_of_key() -- the object that KEY names; without an `epoch`, it does not exist
-  if object.epoch and not recall(object, request_id) then
-    remember(object, request_id, 'lost')
+  local code = recall_reply(object, request_id)
+  if object.epoch and not code then
+    code = 'lost'
+    remember(object, request_id, code)
     record(object, 'lost', holder, token, '', detail)
   end
   finish() -- grants free permits to waiters, and saves and announces what has changed
-  return {object.epoch and 'lost' or 'absent', -1}
+  return {code or 'absent', -1}
 end)
 end
 do
-local finish = lib[166]
-local max_hold = lib[118]
-local lease_key = lib[15]
-local object_of_key = lib[101]
+local finish = lib[167]
+local max_hold = lib[120]
+local lease_key = lib[14]
+local object_of_key = lib[103]
 operation('permit_time_left', FREES, function()
   local holder, token = unpack(ARGV, 1, 2)
   local object = object_of_key() -- the object that KEY names
@@ -6343,22 +6603,23 @@ operation('permit_time_left', FREES, function()
     overdue_at = max_hold.check(object, holder) -- also marks the lease and records the event, if that is now
   end
   finish() -- grants free permits to waiters, and saves and announces what has changed
-  return {code, until_moment(overdue_at), object.features.maxhold or '0'}
+  local renewable_ms = until_moment(max_hold.renewable_until(overdue_at))
+  return {code, until_moment(overdue_at), object.features.maxhold or '0', renewable_ms}
 end)
 end
 do
-local competitors = lib[160]
-local finish, next_moment = lib[166], lib[168]
-local hold_records = lib[116]
-local read_fields = lib[35]
-local listeners_of, listening = lib[54], lib[55]
-local membership = lib[114]
-local lease_key = lib[15]
-local pauses = lib[81]
-local in_use, object_for = lib[95], lib[99]
+local competitors = lib[161]
+local finish, next_moment = lib[167], lib[169]
+local hold_records = lib[118]
+local read_fields = lib[34]
+local listeners_of, listening = lib[56], lib[57]
+local membership = lib[116]
+local lease_key = lib[14]
+local pauses = lib[83]
+local in_use, object_for = lib[97], lib[101]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[121], lib[131], lib[132]
-local shares = lib[67]
+local followers_of, request_of, waiter_row = lib[123], lib[132], lib[133]
+local shares = lib[69]
 local MOST_NAMESPACES = 100
 local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
 local FIRST_SHOWN = 5
@@ -6460,14 +6721,6 @@ local function namespaces_of(object)
   end
   return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
 end
-local function refresh_shares(object)
-  local has_weights = object.extra > 0
-  if has_weights and in_use(object) - object.extra <= LONGEST_ARGS then -- the leases are few enough to count
-    shares.recount(object) -- two resizes by an earlier release can cancel out, so that the sums look up to date
-  else
-    shares.all(object) -- counts only if the sums look outdated
-  end
-end
 local function snapshot_of(object, holders_limit, waiters_limit, waiters, holds)
   local snapshot = {
     now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
@@ -6489,7 +6742,7 @@ operation('permit_read', FREES, function()
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
   if object.cap then
-    refresh_shares(object)
+    shares.all(object) -- counts the leases if the stored sums are outdated, so that `finish` stores new ones
   end
   finish()
   if not object.epoch then -- it does not exist
@@ -6506,10 +6759,10 @@ operation('permit_read', FREES, function()
 end)
 end
 do
-local listeners_of = lib[54]
-local awaited_key, meta_of = lib[6], lib[16]
+local listeners_of = lib[56]
+local awaited_key, meta_of = lib[5], lib[15]
 local records = lib[2]
-local read_request, waiter_row = lib[130], lib[132]
+local read_request, waiter_row = lib[131], lib[133]
 local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
@@ -6560,17 +6813,55 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local acquires = lib[113]
-local has_contender = lib[135]
-local is_uninvited, pod_fields = lib[64], lib[65]
-local record, wake = lib[36], lib[39]
-local moment_for, set_expiry, set_permits, ttl_for = lib[109], lib[110], lib[111], lib[112]
-local client_of = lib[70]
-local membership = lib[114]
-local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
-local newest = lib[119]
-local end_lease, entry_of, fits, is_too_large = lib[90], lib[91], lib[93], lib[96]
-local confirm = lib[120]
+local membership = lib[116]
+local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
+local scripts = {}
+function scripts.is_script(request)
+  return string.match(request.member, SCRIPT) ~= nil
+end
+local function rivals_at(request, lease)
+  local rivals = {}
+  for _, client in ipairs(membership.clients(lease)) do
+    if client.name ~= request.member and string.match(client.name, SCRIPT) == request.uid then
+      rivals[#rivals + 1] = client.name
+    end
+  end
+  return rivals
+end
+function scripts.rivals_of(request)
+  local ended = '\n' .. (request.ended or '') .. '\n'
+  local rivals, have_all_ended = {}, true
+  for _, item in ipairs(request.items) do
+    for _, rival in ipairs(rivals_at(request, item.lease)) do
+      rivals[#rivals + 1] = rival
+      have_all_ended = have_all_ended and string.find(ended, '\n' .. rival .. '\n', 1, true)
+    end
+  end
+  if have_all_ended then
+    return nil
+  end
+  return table.concat(rivals, '\n')
+end
+function scripts.remove_ended(request, lease)
+  for _, rival in ipairs(rivals_at(request, lease)) do
+    membership.leave(lease, rival)
+  end
+end
+lib[174] = scripts
+end
+do
+local acquires = lib[115]
+local has_contender = lib[136]
+local is_uninvited, pod_fields = lib[66], lib[67]
+local record, wake = lib[35], lib[38]
+local moment_for, set_expiry, set_permits, ttl_for = lib[111], lib[112], lib[113], lib[114]
+local client_of = lib[72]
+local membership = lib[116]
+local alive_key, is_parked, request_key = lib[4], lib[13], lib[19]
+local newest = lib[121]
+local end_lease, entry_of, fits, is_too_large = lib[92], lib[93], lib[95], lib[98]
+local confirm = lib[122]
+local scripts = lib[174]
 local function first_item(request, test)
   for _, item in ipairs(request.items) do
     if test(item) then
@@ -6627,6 +6918,9 @@ local function is_successor(request, lease)
   return is_own_grant or has_client_ended(request, lease)
 end
 local function predecessors_of(request)
+  if scripts.is_script(request) then
+    return scripts.rivals_of(request)
+  end
   local client = client_of(request.member)
   local is_single_acquire = client ~= request.member -- and not a whole pod or client
   if request.ended or not is_single_acquire then
@@ -6743,6 +7037,9 @@ local function keep_one(request, item)
     if is_new_client then
       record(object, 'joined', request.holder, lease.token, '', request.pod)
     end
+    if scripts.is_script(request) then
+      scripts.remove_ended(request, lease)
+    end
   end
   membership.set(lease, 'ttl', text(lease.ttl))
 end
@@ -6776,46 +7073,19 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[172] = first_item
-lib[173] = is_of_predecessor
-lib[174] = keep_all
-lib[175] = lease_of
+lib[175] = first_item
+lib[176] = is_of_predecessor
+lib[177] = keep_all
+lib[178] = lease_of
 end
 do
-local ages = lib[161]
-local stand_guard = lib[140]
-local conflicts = lib[162]
-local BACKFILL_SCAN, has_contender = lib[134], lib[135]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[150],
-  lib[151], lib[152], lib[153], lib[154], lib[155], lib[159]
-local finish, look_again, note_look = lib[166], lib[167], lib[169]
-local is_uninvited = lib[64]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[172], lib[173], lib[174], lib[175]
-local holds = lib[117]
-local announce, record = lib[29], lib[36]
-local key_lists = lib[45]
-local MAKES = lib[46]
-local add_lease, describe_lease, grant, moment_for = lib[104], lib[105], lib[106], lib[109]
-local max_hold = lib[118]
-local member_name = lib[72]
-local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14], lib[15], lib[18], lib[20]
-local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[86],
-  lib[87], lib[88], lib[91], lib[93], lib[94], lib[95], lib[96], lib[100]
-local lifecycle, return_lease = lib[97], lib[102]
-local stands_in = lib[147]
-local plain = lib[62]
-local note_pod = lib[66]
-local records = lib[2]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[122], lib[126], lib[130], lib[133]
-local shares = lib[67]
-local acquire_shortcut = lib[170]
-local slot_pauses = lib[82]
-local serve = lib[164]
-local AT_ONCE_FEATURES = {cap = true, keyttl = true, window = true} -- the special fields that `grant_at_once` handles
+local use_reservation = lib[160]
+local MAKES = lib[48]
+local member_name = lib[74]
+local id_of, request_key = lib[11], lib[19]
+local check_count, conclude, object_named = lib[89], lib[90], lib[102]
+local plain = lib[65]
 local FIRST_PAIR = 10 -- the position in ARGV of the first further object or option
-local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
-local NO_NEXT_CHANGE = -1
-local NO_TOKENS = {}
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
 local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
@@ -6882,6 +7152,213 @@ local function read_arguments()
   use_reservation(request) -- at a rate limit, a pod takes over what its parked request has got
   return request
 end
+lib[179] = read_arguments
+end
+do
+local BACKFILL_SCAN = lib[135]
+local namespace_of = lib[17]
+local in_use = lib[97]
+local shares = lib[69]
+local slot_pauses = lib[84]
+local function permits_of_start(object, start)
+  local weight = object.extra > 0 and call('HGET', object.weights, start)
+  return tonumber(weight or 1)
+end
+local function rank_that_frees(object, lacking)
+  local rank = math.max(0, lacking - 1 - object.extra)
+  for i, start in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
+    lacking = lacking - permits_of_start(object, start)
+    rank = math.max(rank, i - 1)
+    if lacking <= 0 then
+      break
+    end
+  end
+  return rank
+end
+local function room_at(object, permits)
+  local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
+  local rank = lacking - 1 -- of the last start that must leave, if each has one permit
+  if object.extra > 0 then
+    rank = rank_that_frees(object, lacking)
+  end
+  if rank >= 0 then
+    local start, ends = unpack(call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES'))
+    if start then
+      return score_of(ends)
+    end
+  end
+  return NOW
+end
+local function room_within_cap_at(object, namespace, permits)
+  local lacking = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap
+  local moment = NOW
+  for rank = 0, LONGEST_ARGS - 1, PAGE do
+    if lacking > 0 and may_go_on() then -- false once the call has used up its budget of loop iterations
+      local rows = members(object.leases, rank, PAGE, 'WITHSCORES')
+      for i = 1, #rows, 2 do
+        local start, ends = rows[i], rows[i + 1]
+        if lacking > 0 then
+          moment = score_of(ends)
+          if namespace_of(start) == namespace then
+            lacking = lacking - permits_of_start(object, start)
+          end
+        end
+      end
+    end
+  end
+  return moment
+end
+local function turn_at(object, holder, permits)
+  if not object.cap then
+    return room_at(object, permits + call('ZCARD', object.queue))
+  end
+  local own_namespace = namespace_of(holder)
+  local waiters_by_namespace = shares.count(object.queue, nil, BACKFILL_SCAN) -- among the first BACKFILL_SCAN
+  local ahead = 0
+  for namespace, waiters in pairs(waiters_by_namespace) do
+    local allowed = math.max(0, object.cap - shares.of(object, namespace))
+    ahead = ahead + math.min(waiters, allowed)
+  end
+  local own_waiters = waiters_by_namespace[own_namespace] or 0
+  return math.max(room_at(object, permits + ahead), room_within_cap_at(object, own_namespace, permits + own_waiters))
+end
+local function retry_after(request)
+  local moment = NOW
+  for _, item in ipairs(request.items) do
+    local object = item.object
+    if object.window and object.permits > 0 then
+      moment = math.max(moment, turn_at(object, request.holder, item.permits))
+    end
+    if object.pause then
+      moment = math.max(moment, object.pause.ends)
+    end
+    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0) -- until enough slots have no pause
+  end
+  if moment > NOW and moment < math.huge then
+    return until_moment(moment)
+  end
+  return nil
+end
+lib[180] = retry_after
+end
+do
+local stand_guard = lib[141]
+local look_again, note_look = lib[168], lib[170]
+local retry_after = lib[180]
+local first_item = lib[175]
+local holds = lib[119]
+local moment_for = lib[111]
+local lease_key, namespace_of = lib[14], lib[17]
+local STARTED, entry_of, in_use = lib[88], lib[93], lib[97]
+local records = lib[2]
+local shares = lib[69]
+local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
+local NO_NEXT_CHANGE = -1
+local NO_TOKENS = {}
+local function few_holders(object)
+  if object.window then
+    return false
+  end
+  local holders = members(object.leases, 0, HOLDERS_NAMED + 1)
+  if #holders == 0 or #holders > HOLDERS_NAMED then
+    return false
+  end
+  table.sort(holders)
+  return table.concat(holders, ', ')
+end
+local function has_slots(item)
+  return item.object.slots or (item.lease and item.lease.slots)
+end
+local function reply_to_grant(request)
+  local reply, fields = {'granted', NO_NEXT_CHANGE}, {}
+  local tokens_from_queue = CALLER_TOKENS or NO_TOKENS
+  for i, item in ipairs(request.items) do
+    local object = item.object
+    reply[#reply + 1] = tokens_from_queue[i] or item.token
+    reply[#reply + 1] = object.window and STARTED or until_moment(moment_for(request, object))
+    if object.conflict == 'Replace' then
+      fields.replaceable = 1
+    end
+    if object.features.maxhold then
+      fields.limited = 1
+    end
+  end
+  if first_item(request, has_slots) then
+    fields.slots = {}
+    for i, item in ipairs(request.items) do
+      fields.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
+    end
+  end
+  return records.append(reply, fields)
+end
+local function describe_obstacle(request, code, object, rank, winner)
+  local is_in_pod = request.uid ~= ''
+  local is_blocked_in_pod = is_in_pod and not request.is_hold and (code == 'queued' or code == 'refused')
+  return {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, request), -- a hold of the same pod that has the object
+    held_by = is_in_pod and code == 'queued' and few_holders(object),
+    object = object.id,
+    position = rank + 1,
+    waiting = call('ZCARD', object.queue),
+    in_use = in_use(object),
+    permits = object.permits,
+    now_ms = text(NOW),
+    retry_after_ms = code == 'refused' and retry_after(request),
+    cap = object.cap,
+    share = object.cap and shares.of(object, namespace_of(request.holder)), -- the permits that the namespace uses
+    paused_slots = object.slots and object.slots.lines,
+    inherits_pause = object.pause ~= object.own_pause and 1, -- a key has the pause of its keyed object
+    winner = winner,
+    pause = object.pause and object.pause.stored,
+    must_ask = not request.is_plain and 1, -- the waiter must confirm a grant with this call, not with a renewal
+  }
+end
+local function reply_without_grant(request, code, object, next_change, winner)
+  local rank = 0
+  if code == 'queued' then
+    rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
+  end
+  next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
+  if code == 'queued' and CALLER then -- CALLER is false for a parked request, for which no client waits
+    next_change = stand_guard(object, next_change)
+    note_look(request.id, next_change)
+  end
+  if code == 'queued' and not object.epoch then
+    code = 'absent' -- the request stays queued, and its client learns that it waits for the object's creation
+  end
+  local reply = records.append({code, next_change}, request.remarks or {})
+  return records.append(reply, describe_obstacle(request, code, object, rank, winner))
+end
+lib[181] = reply_to_grant
+lib[182] = reply_without_grant
+end
+do
+local read_arguments = lib[179]
+local reply_to_grant, reply_without_grant = lib[181], lib[182]
+local ages = lib[162]
+local conflicts = lib[163]
+local has_contender = lib[136]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[151], lib[152], lib[153],
+  lib[154], lib[155], lib[156]
+local finish = lib[167]
+local is_uninvited = lib[66]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[175], lib[176], lib[177], lib[178]
+local holds = lib[119]
+local announce, record = lib[28], lib[35]
+local key_lists = lib[46]
+local add_lease, describe_lease, grant, moment_for = lib[106], lib[107], lib[108], lib[111]
+local max_hold = lib[120]
+local is_parked = lib[13]
+local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[88], lib[90],
+  lib[93], lib[95], lib[96], lib[98], lib[99], lib[104]
+local stands_in = lib[148]
+local plain = lib[65]
+local note_pod = lib[68]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[124], lib[127], lib[131], lib[134]
+local acquire_shortcut = lib[171]
+local serve = lib[165]
+local AT_ONCE_FEATURES = {cap = true, defaultkeyttl = true, keyttl = true, window = true}
+local NO_NEXT_CHANGE = -1
 local function would_never_end(request, object)
   return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
@@ -7134,159 +7611,6 @@ local function decide_for_hold(request)
   end
   return code, object, next_change
 end
-local function few_holders(object)
-  if object.window then
-    return false
-  end
-  local holders = members(object.leases, 0, HOLDERS_NAMED + 1)
-  if #holders == 0 or #holders > HOLDERS_NAMED then
-    return false
-  end
-  table.sort(holders)
-  return table.concat(holders, ', ')
-end
-local function permits_of_start(object, start)
-  local weight = object.extra > 0 and call('HGET', object.weights, start)
-  return tonumber(weight or 1)
-end
-local function rank_that_frees(object, lacking)
-  local rank = math.max(0, lacking - 1 - object.extra)
-  for i, start in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
-    lacking = lacking - permits_of_start(object, start)
-    rank = math.max(rank, i - 1)
-    if lacking <= 0 then
-      break
-    end
-  end
-  return rank
-end
-local function room_at(object, permits)
-  local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
-  local rank = lacking - 1 -- of the last start that must leave, if each has one permit
-  if object.extra > 0 then
-    rank = rank_that_frees(object, lacking)
-  end
-  if rank >= 0 then
-    local start, ends = unpack(call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES'))
-    if start then
-      return score_of(ends)
-    end
-  end
-  return NOW
-end
-local function room_within_cap_at(object, namespace, permits)
-  local lacking = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap
-  local moment = NOW
-  for rank = 0, LONGEST_ARGS - 1, PAGE do
-    if lacking > 0 and may_go_on() then -- false once the call has used up its budget of loop iterations
-      local rows = members(object.leases, rank, PAGE, 'WITHSCORES')
-      for i = 1, #rows, 2 do
-        local start, ends = rows[i], rows[i + 1]
-        if lacking > 0 then
-          moment = score_of(ends)
-          if namespace_of(start) == namespace then
-            lacking = lacking - permits_of_start(object, start)
-          end
-        end
-      end
-    end
-  end
-  return moment
-end
-local function turn_at(object, holder, permits)
-  if not object.cap then
-    return room_at(object, permits + call('ZCARD', object.queue))
-  end
-  local own_namespace = namespace_of(holder)
-  local waiters_by_namespace = shares.count(object.queue, nil, BACKFILL_SCAN) -- among the first BACKFILL_SCAN
-  local ahead = 0
-  for namespace, waiters in pairs(waiters_by_namespace) do
-    local allowed = math.max(0, object.cap - shares.of(object, namespace))
-    ahead = ahead + math.min(waiters, allowed)
-  end
-  local own_waiters = waiters_by_namespace[own_namespace] or 0
-  return math.max(room_at(object, permits + ahead), room_within_cap_at(object, own_namespace, permits + own_waiters))
-end
-local function retry_after(request)
-  local moment = NOW
-  for _, item in ipairs(request.items) do
-    local object = item.object
-    if object.window and object.permits > 0 then
-      moment = math.max(moment, turn_at(object, request.holder, item.permits))
-    end
-    if object.pause then
-      moment = math.max(moment, object.pause.ends)
-    end
-    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0) -- until enough slots have no pause
-  end
-  if moment > NOW and moment < math.huge then
-    return until_moment(moment)
-  end
-  return nil
-end
-local function has_slots(item)
-  return item.object.slots or (item.lease and item.lease.slots)
-end
-local function reply_to_grant(request)
-  local reply, fields = {'granted', NO_NEXT_CHANGE}, {}
-  local tokens_from_queue = CALLER_TOKENS or NO_TOKENS
-  for i, item in ipairs(request.items) do
-    local object = item.object
-    reply[#reply + 1] = tokens_from_queue[i] or item.token
-    reply[#reply + 1] = object.window and STARTED or until_moment(moment_for(request, object))
-    if object.conflict == 'Replace' then
-      fields.replaceable = 1
-    end
-    if object.features.maxhold then
-      fields.limited = 1
-    end
-  end
-  if first_item(request, has_slots) then
-    fields.slots = {}
-    for i, item in ipairs(request.items) do
-      fields.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
-    end
-  end
-  return records.append(reply, fields)
-end
-local function describe_obstacle(request, code, object, rank, winner)
-  local is_in_pod = request.uid ~= ''
-  local is_blocked_in_pod = is_in_pod and not request.is_hold and (code == 'queued' or code == 'refused')
-  return {
-    own_hold = is_blocked_in_pod and holds.of_pod(object, request), -- a hold of the same pod that has the object
-    held_by = is_in_pod and code == 'queued' and few_holders(object),
-    object = object.id,
-    position = rank + 1,
-    waiting = call('ZCARD', object.queue),
-    in_use = in_use(object),
-    permits = object.permits,
-    now_ms = text(NOW),
-    retry_after_ms = code == 'refused' and retry_after(request),
-    cap = object.cap,
-    share = object.cap and shares.of(object, namespace_of(request.holder)), -- the permits that the namespace uses
-    paused_slots = object.slots and object.slots.lines,
-    inherits_pause = object.pause ~= object.own_pause and 1, -- a key has the pause of its keyed object
-    winner = winner,
-    pause = object.pause and object.pause.stored,
-    must_ask = not request.is_plain and 1, -- the waiter must confirm a grant with this call, not with a renewal
-  }
-end
-local function reply_without_grant(request, code, object, next_change, winner)
-  local rank = 0
-  if code == 'queued' then
-    rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
-  end
-  next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
-  if code == 'queued' and CALLER then -- CALLER is false for a parked request, for which no client waits
-    next_change = stand_guard(object, next_change)
-    note_look(request.id, next_change)
-  end
-  if code == 'queued' and not object.epoch then
-    code = 'absent' -- the request stays queued, and its client learns that it waits for the object's creation
-  end
-  local reply = records.append({code, next_change}, request.remarks or {})
-  return records.append(reply, describe_obstacle(request, code, object, rank, winner))
-end
 operation('permit_acquire', GROWS, function()
   local request = read_arguments()
   note_pod(PREFIX, request.uid, request.installation)
@@ -7313,15 +7637,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[158]
-local finish = lib[166]
-local record = lib[36]
-local key_lists = lib[45]
-local membership = lib[114]
-local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local check_count, entry_of, object_named, object_of_key, return_lease = lib[87], lib[91], lib[100], lib[101],
-  lib[102]
-local leave_queue = lib[126]
+local pass_place = lib[159]
+local finish = lib[167]
+local record = lib[35]
+local key_lists = lib[46]
+local membership = lib[116]
+local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[89], lib[93], lib[102], lib[103],
+  lib[104]
+local leave_queue = lib[127]
 local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
 local function give_up_lease(object, entry, request_id, member)
   if not call('ZSCORE', object.leases, entry) then
@@ -7384,15 +7708,16 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local await_creation = lib[149]
-local WATCHERS, finish, look_again, note_look = lib[165], lib[166], lib[167], lib[169]
-local is_uninvited = lib[64]
-local key_lists = lib[45]
-local moment_for, set_expiry = lib[109], lib[110]
-local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
-local entry_of, object_named = lib[91], lib[100]
-local stands_in, sticking_point = lib[147], lib[148]
-local read_request = lib[130]
+local conflicts = lib[163]
+local await_creation = lib[150]
+local WATCHERS, finish, look_again, note_look = lib[166], lib[167], lib[168], lib[170]
+local is_uninvited = lib[66]
+local key_lists = lib[46]
+local moment_for, set_expiry = lib[111], lib[112]
+local is_parked, lease_key, request_key, sequence_key = lib[13], lib[14], lib[19], lib[20]
+local entry_of, object_named = lib[93], lib[102]
+local stands_in, sticking_point = lib[148], lib[149]
+local read_request = lib[131]
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
@@ -7480,9 +7805,13 @@ local function keep_alive(request)
   elseif is_uninvited(request.holder) then
     return 'lost', request.since, NOT_DUE -- the objects are no longer shared with its namespace
   end
-  if #request.items > 1 then
-    for _, item in ipairs(request.items) do
-      key_lists.want(object_named(item.id), request.id) -- also keeps the keys in whose queues it does not stand
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if #request.items > 1 then
+      key_lists.want(object, request.id) -- also keeps the keys in whose queues it does not stand
+    end
+    if object.conflict and object.epoch then
+      conflicts.keep_entrant(object, request) -- the list has a TTL, and a pod may wait for longer
     end
   end
   return 'queued', request.since, due_in
@@ -7509,13 +7838,13 @@ operation('permit_heartbeat', FREES, function()
 end)
 end
 do
-local request_key = lib[20]
+local request_key = lib[19]
 local FIRST_REQUEST = 3 -- its position in ARGV
 local NO_SUCH_KEY = -2 -- as a result of PTTL
 local function note_listener(request_id, listener)
   local key = request_key(request_id)
   if call('HGET', key, 'holder') then
-    call('HSET', key, 'listener', listener, 'slow', '1')
+    call('HSET', key, 'listener', listener)
   end
 end
 local function send_once(list, message)
@@ -7543,7 +7872,7 @@ operation('permit_listen', FREES, function()
 end)
 end
 do
-local meta_of, request_key, sequence_key = lib[16], lib[20], lib[21]
+local meta_of, request_key, sequence_key = lib[15], lib[19], lib[20]
 local FAR_BACK = 1000 -- waiters ahead
 local function far_back_at(id)
   local holder, items = unpack(weigh(call('HMGET', request_key(id), 'holder', 'items')))
@@ -7577,18 +7906,18 @@ operation('permit_stay', FREES, function()
 end)
 end
 do
-local pod_fields = lib[65]
-local hold_records = lib[116]
-local save, set, wake = lib[37], lib[38], lib[39]
-local MAKES = lib[46]
-local add_lease, moment_after, set_permits = lib[104], lib[108], lib[111]
-local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[68], lib[69], lib[70], lib[72]
-local membership = lib[114]
-local lease_key, split_id = lib[15], lib[24]
-local drop_lease, object_named = lib[89], lib[100]
+local pod_fields = lib[67]
+local hold_records = lib[118]
+local save, set, wake = lib[36], lib[37], lib[38]
+local MAKES = lib[48]
+local add_lease, moment_after, set_permits = lib[106], lib[110], lib[113]
+local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[70], lib[71], lib[72], lib[74]
+local membership = lib[116]
+local lease_key, split_id = lib[14], lib[23]
+local drop_lease, object_named = lib[91], lib[102]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[126]
-local recall = lib[43]
+local leave_queue = lib[127]
+local recall = lib[42]
 local lost_leases = {}
 function lost_leases.check(leases)
   for _, lease in ipairs(leases or {}) do
@@ -7702,17 +8031,83 @@ function lost_leases.bring_back_bound(new_object, leases)
     end
   end
 end
-lib[176] = lost_leases
+lib[183] = lost_leases
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local record = lib[36]
-local key_lists = lib[45]
-local keys = lib[49]
-local lost_leases = lib[176]
-local index_key = lib[13]
-local is_foreign, is_successor = lib[57], lib[58]
-local lifecycle, object_of_key = lib[97], lib[101]
+local save, set = lib[36], lib[37]
+local MAKES = lib[48]
+local lost_leases = lib[183]
+local membership = lib[116]
+local object_named = lib[102]
+local slots = lib[85]
+local placeholders = {}
+function placeholders.check(list)
+  for _, placeholder in ipairs(list or {}) do
+    local is_named = placeholder.object and placeholder.holder and placeholder.names
+    local has_permits = string.match(placeholder.permits or '', '^[1-9]%d*$')
+    if not (is_named and has_permits and placeholder.uid and placeholder.grace) then
+      error('KONDUCTOR a placeholder must have an object, a holder, names, permits, a uid and a grace')
+    end
+  end
+end
+local function pods_of(object, holder)
+  local lease = call('ZSCORE', object.leases, holder) and membership.read(object, holder)
+  return lease and membership.pods(lease) or {}
+end
+local function has_lease(object, placeholder, pods_by_lease)
+  if call('ZSCORE', object.leases, placeholder.holder) then
+    return true
+  end
+  for holder in string.gmatch(placeholder.names, '[^\n]+') do
+    local lease_id = object.id .. '\n' .. holder
+    pods_by_lease[lease_id] = pods_by_lease[lease_id] or pods_of(object, holder)
+    if pods_by_lease[lease_id][placeholder.uid] then
+      return true
+    end
+  end
+  return false
+end
+local function add(object, placeholder)
+  placeholder.token = text(math.max(object.token + 1, NOW_US)) -- as for a grant, so greater than the pod's own
+  placeholder.since, placeholder.ttl = text(NOW), '0'
+  placeholder.slots = object.slots and object.slots.list -- the pod may have any of them
+  lost_leases.bring_back(object, placeholder)
+  if object.slots then
+    slots.note_end(object) -- so that the free slots are read again
+  end
+  set(object, 'token', text(object.token))
+  object.changed = true
+end
+function placeholders.add_missing(opened_object, list)
+  if not list or not opened_object.epoch or opened_object.window then
+    return 0
+  end
+  save(opened_object) -- a key reads its spec from the hash
+  local count, pods_by_lease = 0, {}
+  for _, placeholder in ipairs(list) do
+    if not may_go_on() then
+      break
+    end
+    local object = object_named(placeholder.object, MAKES) -- creates a missing key
+    if not has_lease(object, placeholder, pods_by_lease) then
+      add(object, placeholder)
+      count = count + 1
+    end
+  end
+  return count
+end
+lib[184] = placeholders
+end
+do
+local finish, next_moment = lib[167], lib[169]
+local record = lib[35]
+local key_lists = lib[46]
+local keys = lib[51]
+local lasting_keys = lib[47]
+local lost_leases = lib[183]
+local index_key = lib[12]
+local is_foreign, is_successor = lib[59], lib[60]
+local lifecycle, object_of_key = lib[99], lib[103]
 local FIELDS, records = lib[1], lib[2]
 local function changes_window(object, spec)
   local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
@@ -7739,6 +8134,10 @@ local function differs(object, spec)
 end
 local function write(object, owner, spec, event)
   keys.adapt(object, spec) -- each key will copy a keyed spec at its next use; any other spec ends all keys
+  if spec.keyttl then
+    keys.note_former_ttl(object, tonumber(spec.ttl))
+    lasting_keys.follow_spec(object, spec)
+  end
   spec.owner = owner
   lifecycle.write_spec(object, spec)
   record(object, event, '', '', spec.permits, 'by ' .. owner)
@@ -7755,6 +8154,9 @@ local function create(object, owner, spec, event)
   local former = first_kept_epoch(object, spec)
   if not former and not lifecycle.drop_leases(object) then
     return 'unfinished', owner
+  end
+  if not former then
+    keys.wake_waiters(object) -- of a replaced object's keys, which the new epoch forgets
   end
   local follows_deleted_resource = former and not object.epoch
   if follows_deleted_resource and spec.keyttl then
@@ -7774,15 +8176,15 @@ local function define(object, owner, spec)
   if is_successor(present_owner, owner) then -- a custom resource with the same name, and another uid
     return create(object, owner, spec, 'replaced')
   end
-  local has_same_spec = not differs(object, spec)
-  if has_same_spec and present_owner == owner then
-    return 'unchanged', owner
-  end
   if is_foreign(present_owner, owner) then -- koncli or the library, at the object of a custom resource
-    if has_same_spec then
+    spec.defaultkeyttl = object.features.defaultkeyttl -- the same keyTTL agrees, whichever of the two has written it
+    if not differs(object, spec) then
       return 'unchanged', owner
     end
     return 'owned', present_owner
+  end
+  if present_owner == owner and not differs(object, spec) then
+    return 'unchanged', owner
   end
   if changes_kind(object, spec) then
     return 'fixed', object.keyed and 'keyed' or ''
@@ -7805,39 +8207,44 @@ operation('permit_define', GROWS, function()
   finish()
   if code == 'created' then
     keys.announce_creation(object)
-  elseif code == 'updated' then
+  end
+  if code == 'created' or code == 'updated' then
     keys.wake_waiters(object)
   end
   return {code, until_moment(next_moment(object)), object.epoch, owner}
 end)
 end
 do
-local competitors = lib[160]
-local finish = lib[166]
-local announce, broadcast, record = lib[29], lib[31], lib[36]
-local keys = lib[49]
-local may_delete = lib[59]
-local lifecycle, object_for = lib[97], lib[99]
-local recall, remember = lib[43], lib[44]
-local function remove_leases(object, owner)
-  local may_be_replaced = owner ~= 'cli' and not object.parent
+local competitors = lib[161]
+local finish = lib[167]
+local announce, broadcast, record = lib[28], lib[30], lib[35]
+local keys = lib[51]
+local may_delete = lib[61]
+local lifecycle, object_for = lib[99], lib[101]
+local recall_reply, remember = lib[43], lib[45]
+local function remove_leases(object, had_resource)
+  local may_be_replaced = had_resource and not object.parent
   if may_be_replaced and lifecycle.leave_leases(object) then
     return true
+  end
+  if STEPS < 0 then
+    return false -- `leave_leases` has only run out of steps, perhaps at its last key, and succeeds in a later call
   end
   if not lifecycle.drop_leases(object) then
     return false
   end
+  keys.wake_waiters(object) -- so that the waiters of its keys wait for a new object, whose creation wakes them
   call('UNLINK', object.meta, object.weights)
   competitors.clear(object) -- what `onConflict` remembers
   keys.unlist(object) -- from the index of the namespace, or from the lists of its keyed object
   return true
 end
-local function delete(object, request_id, owner)
-  if not lifecycle.dismiss_queue(object, 'deleted') or not remove_leases(object, owner) then
+local function delete(object, owner, is_mirror)
+  local had_resource = owner ~= 'cli' or is_mirror
+  if not lifecycle.dismiss_queue(object, 'deleted') or not remove_leases(object, had_resource) then
     return false
   end
   call('UNLINK', object.queue, object.ageing, object.waiting, object.meta .. ':saved')
-  remember(object, request_id, owner)
   remember(object, 'last-epoch', object.epoch)
   remember(object, 'last-token', text(object.token))
   object.fields = {} -- unsaved changes must not bring the hash back
@@ -7848,11 +8255,11 @@ local function delete(object, request_id, owner)
   return true
 end
 operation('permit_delete', FREES, function()
-  local request_id, owner = unpack(ARGV, 1, 2)
+  local request_id, owner, is_mirror = unpack(ARGV, 1, 3)
   local object = object_for()
   local present_owner = call('HGET', object.meta, 'owner')
   local is_key = object.parent -- anybody may delete a key
-  local owner_in_first_reply = recall(object, request_id)
+  local owner_in_first_reply = recall_reply(object, request_id)
   if owner_in_first_reply then
     finish()
     return {'deleted', -1, owner_in_first_reply}
@@ -7863,22 +8270,23 @@ operation('permit_delete', FREES, function()
     finish()
     return {'owned', -1, present_owner}
   end
-  if not delete(object, request_id, owner) then
+  if not delete(object, owner, is_mirror) then
     return {'unfinished', 0}
   end
+  remember(object, request_id, present_owner or '')
   return {'deleted', -1, present_owner}
 end)
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local broadcast, record = lib[31], lib[36]
-local keys = lib[49]
-local lifecycle, object_for = lib[97], lib[99]
-local recall, remember = lib[43], lib[44]
+local finish, next_moment = lib[167], lib[169]
+local broadcast, record = lib[30], lib[35]
+local keys = lib[51]
+local lifecycle, object_for = lib[99], lib[101]
+local recall_reply, remember = lib[43], lib[45]
 operation('permit_reset', FREES, function()
   local request_id, detail = unpack(ARGV, 1, 2)
   local object = object_for()
-  local epoch_in_first_reply = recall(object, request_id)
+  local epoch_in_first_reply = recall_reply(object, request_id)
   if epoch_in_first_reply then
     finish()
     return {'reset', until_moment(next_moment(object)), epoch_in_first_reply}
@@ -7899,15 +8307,15 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local MAKES = lib[46]
-local moment_after = lib[108]
-local id_of, split_id = lib[12], lib[24]
-local pauses = lib[81]
-local object_for = lib[99]
-local recall, remember = lib[43], lib[44]
-local slot_pauses = lib[82]
-local slots = lib[83]
+local finish, next_moment = lib[167], lib[169]
+local MAKES = lib[48]
+local moment_after = lib[110]
+local id_of, split_id = lib[11], lib[23]
+local pauses = lib[83]
+local object_for = lib[101]
+local recall_request, remember = lib[44], lib[45]
+local slot_pauses = lib[84]
+local slots = lib[85]
 local function pause(object, slot_names, ends, who, reason)
   local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. who .. '\n' .. reason -- the format of lib/pauses
   if #slot_names == 0 then
@@ -7921,15 +8329,20 @@ operation('permit_pause', GROWS, function()
   local request_id, _, who, reason, slot_list = unpack(ARGV, 1, 5)
   local ends = moment_after(whole(2, 'ms', 0))
   local names_key = split_id(id_of(KEY)) ~= nil
-  local object = object_for(names_key and MAKES or nil)
+  local is_retry = recall_request(request_id)
+  local may_create_key = names_key and not is_retry
+  local object = object_for(may_create_key and MAKES or nil)
   local slot_names = slots.named(object, slot_list) -- nil if the object lacks one of them
-  local code = 'paused'
-  if not object.epoch then
+  local code
+  if is_retry then
+    code = 'paused'
+  elseif not object.epoch then
     code = 'absent'
   elseif not slot_names then
     code = 'impossible'
-  elseif not recall(object, request_id) then -- which a retry finds
-    remember(object, request_id, 'paused')
+  else
+    code = 'paused'
+    remember(object, request_id, code)
     pause(object, slot_names, ends, who, reason)
   end
   finish()
@@ -7939,13 +8352,13 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local keys = lib[49]
-local pauses = lib[81]
-local object_for = lib[99]
-local recall, remember = lib[43], lib[44]
-local slot_pauses = lib[82]
-local slots = lib[83]
+local finish, next_moment = lib[167], lib[169]
+local keys = lib[51]
+local pauses = lib[83]
+local object_for = lib[101]
+local recall_reply, remember = lib[43], lib[45]
+local slot_pauses = lib[84]
+local slots = lib[85]
 local function end_pauses(object, slot_names, who)
   if #slot_names == 0 and object.own_pause then
     pauses.remove(object, who)
@@ -7960,10 +8373,6 @@ local function end_pauses(object, slot_names, who)
   return had_pause
 end
 local function resume(object, request_id, who, slot_list)
-  local first_code = recall(object, request_id)
-  if first_code then
-    return first_code
-  end
   if not object.epoch then -- it does not exist
     local has_keyed_parent = object.inherited and object.inherited.version
     return has_keyed_parent and 'unchanged' or 'absent'
@@ -7979,9 +8388,10 @@ end
 operation('permit_resume', FREES, function()
   local request_id, who, slot_list = unpack(ARGV, 1, 3)
   local object = object_for()
-  local code = resume(object, request_id, who, slot_list)
+  local first_code = recall_reply(object, request_id) -- set if the call is a retry
+  local code = first_code or resume(object, request_id, who, slot_list)
   finish()
-  if code == 'resumed' then
+  if code == 'resumed' and not first_code then
     keys.wake_waiters(object) -- the keys of a keyed object have queues of their own, which `finish` has not served
   end
   local own_pause, parents_pause = pauses.both(object)
@@ -7990,17 +8400,19 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[160]
-local finish, next_moment = lib[166], lib[168]
-local hold_records = lib[116]
-local record, set = lib[36], lib[38]
-local keys = lib[49]
-local lost_leases = lib[176]
-local pauses = lib[81]
-local in_use, lifecycle, object_for = lib[95], lib[97], lib[99]
+local competitors = lib[161]
+local finish, next_moment = lib[167], lib[169]
+local hold_records = lib[118]
+local record, set = lib[35], lib[37]
+local keys = lib[51]
+local lasting_keys = lib[47]
+local lost_leases = lib[183]
+local pauses = lib[83]
+local in_use, lifecycle, object_for = lib[97], lib[99], lib[101]
+local placeholders = lib[184]
 local records = lib[2]
-local read_lost, restore = lib[60], lib[61]
-local slots = lib[83]
+local is_lost, read_lost, restore = lib[62], lib[63], lib[64]
+local slots = lib[85]
 local function restore_hash(object, lost)
   local state = lost.state
   lifecycle.begin_epoch(object)
@@ -8008,6 +8420,9 @@ local function restore_hash(object, lost)
   object.epoch = state.epoch
   keys.list_restored(object, lost.spec, lost.within) -- in the namespace's index, or among the keys of its object
   lifecycle.write_spec(object, lost.spec)
+  if lost.spec.keyttl and not object.parent then
+    lasting_keys.follow_spec(object, lost.spec) -- its keys were restored before it, with TTLs
+  end
   pauses.begin(object, state.paused) -- stores the pause only if it has not ended meanwhile
   state.paused = nil
   if state.done then -- a Once that was completed
@@ -8069,6 +8484,7 @@ local function revive(object, lost)
   restore_holds(object, lost.lists.holds or {})
   restore_competitors(object, lost.lists.competitors or {})
   lost_leases.bring_back_bound(object, lost.lists.bound)
+  placeholders.add_missing(object, lost.lists.placeholders) -- for running pods that have no lease by now
   set(object, 'token', text(object.token))
   record(object, 'restored', '', '', text(in_use(object)), text(lease_count) .. ' leases, for ' .. lost.spec.owner)
 end
@@ -8076,8 +8492,9 @@ operation('permit_import', GROWS, function()
   local lost = read_lost()
   lost_leases.check(lost.lists.holders)
   lost_leases.check(lost.lists.bound)
+  placeholders.check(lost.lists.placeholders)
   local object = object_for()
-  if not object.epoch and not lifecycle.drop_leases(object) then
+  if is_lost(object, lost) and not lifecycle.drop_leases(object) then
     return {'unfinished', 0}
   end
   local code = restore(object, lost, revive, finish)
@@ -8085,9 +8502,23 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[166]
-local MENTIONS = lib[47]
-local object_for = lib[99]
+local finish = lib[167]
+local object_of_key = lib[103]
+local placeholders = lib[184]
+local records = lib[2]
+operation('permit_placehold', GROWS, function()
+  local _, lists = records.read(1)
+  placeholders.check(lists.placeholders)
+  local object = object_of_key()
+  local count = placeholders.add_missing(object, lists.placeholders)
+  finish()
+  return {object.epoch and 'restored' or 'absent', -1, count}
+end)
+end
+do
+local finish = lib[167]
+local MENTIONS = lib[49]
+local object_for = lib[101]
 operation('permit_keep', FREES, function()
   local object = object_for(MENTIONS) -- opens the key, but does not create a missing one
   object.used = true
@@ -8096,10 +8527,10 @@ operation('permit_keep', FREES, function()
 end)
 end
 do
-local lease_key = lib[15]
-local return_lease = lib[102]
-local forget_waiter = lib[122]
-local recall = lib[43]
+local lease_key = lib[14]
+local return_lease = lib[104]
+local forget_waiter = lib[124]
+local recall = lib[42]
 local function token_of_live_lease(object, holder)
   local expiry = call('ZSCORE', object.leases, holder)
   if not expiry then
@@ -8126,17 +8557,17 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[177] = lease_to_run
-lib[178] = stop_running
+lib[185] = lease_to_run
+lib[186] = stop_running
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local broadcast, record = lib[31], lib[36]
-local USES = lib[48]
-local end_waits = lib[52]
-local lease_to_run, stop_running = lib[177], lib[178]
-local lifecycle, object_for = lib[97], lib[99]
-local memory_key, recall, remember = lib[41], lib[43], lib[44]
+local finish, next_moment = lib[167], lib[169]
+local broadcast, record = lib[30], lib[35]
+local USES = lib[50]
+local end_waits = lib[54]
+local lease_to_run, stop_running = lib[185], lib[186]
+local lifecycle, object_for = lib[99], lib[101]
+local recall_reply, remember = lib[43], lib[45]
 local function answer_when_done(object, holder, token)
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
   local is_same_run = executor == holder and (token == '' or token == executor_token)
@@ -8160,10 +8591,9 @@ local function complete(object, request, holder, token, result)
   record(object, 'completed', holder, lease_token, '', result)
   return 'completed', holder
 end
-local function decide(object, request, holder, token, result)
-  local remembered_executor = recall(object, request)
+local function decide(object, remembered_executor)
+  local request, holder, token, result = unpack(ARGV, 1, 4)
   if remembered_executor then
-    call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
     return 'completed', remembered_executor
   elseif not object.epoch then
     return 'absent', ''
@@ -8173,25 +8603,26 @@ local function decide(object, request, holder, token, result)
   return complete(object, request, holder, token, result)
 end
 operation('once_complete', FREES, function()
-  local request, holder, token, result = unpack(ARGV, 1, 4)
+  local request = ARGV[1]
   local object = object_for(USES)
-  local code, executor = decide(object, request, holder, token, result)
+  local remembered_executor = recall_reply(object, request)
+  local code, executor = decide(object, remembered_executor)
   finish()
-  if code == 'completed' then
+  if code == 'completed' and not remembered_executor then
     broadcast(object, 'open ' .. object.epoch .. ' 1 1 1 ' .. executor)
   end
   return {code, until_moment(next_moment(object)), executor}
 end)
 end
 do
-local finish, next_moment = lib[166], lib[168]
-local record = lib[36]
-local USES = lib[48]
-local lease_to_run, stop_running = lib[177], lib[178]
-local object_for = lib[99]
-local recall, remember = lib[43], lib[44]
+local finish, next_moment = lib[167], lib[169]
+local record = lib[35]
+local USES = lib[50]
+local lease_to_run, stop_running = lib[185], lib[186]
+local object_for = lib[101]
+local recall_reply, remember = lib[43], lib[45]
 local function decide(object, request, holder, token, reason)
-  if recall(object, request) then
+  if recall_reply(object, request) then
     return 'failed'
   elseif not object.epoch then -- only an object that exists has an epoch
     return 'absent'
@@ -8220,11 +8651,11 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[166]
-local note_awaited = lib[34]
-local MAKES = lib[46]
-local keep_listener = lib[53]
-local object_for = lib[99]
+local finish = lib[167]
+local note_awaited = lib[33]
+local MAKES = lib[48]
+local keep_listener = lib[55]
+local object_for = lib[101]
 local ONLY_CYCLE = 1
 local NEVER = -1
 operation('once_wait', GROWS, function()
@@ -8249,13 +8680,13 @@ operation('once_wait', GROWS, function()
 end)
 end
 do
-local announce, broadcast, check_types, note_awaited, read_fields, save, set = lib[29], lib[31], lib[32],
-  lib[34], lib[35], lib[37], lib[38]
-local key_lists = lib[45]
-local keys = lib[49]
-local drop_listener, keep_listener, listening = lib[50], lib[53], lib[55]
-local id_of, waiters_key = lib[12], lib[25]
-local memory_key, next_epoch, recall = lib[41], lib[42], lib[43]
+local announce, broadcast, check_types, note_awaited, read_fields, save, set = lib[28], lib[30], lib[31],
+  lib[33], lib[34], lib[36], lib[37]
+local key_lists = lib[46]
+local keys = lib[51]
+local drop_listener, keep_listener, listening = lib[52], lib[55], lib[57]
+local id_of, waiters_key = lib[11], lib[24]
+local next_epoch, recall_request = lib[41], lib[44]
 local PROGRESS_INTERVAL = 1000 -- ms
 local LONGEST_STORED_REPLY = 1000 -- characters
 local LAST_PROMPT_RANK = 6
@@ -8386,12 +8817,11 @@ local function publish_progress(object, count, target, note)
   end
   publish_state(object, 'progress', object.state.cycle, count, target, remark)
 end
-local function stored_reply(object, request)
-  local stored = recall(object, request)
+local function stored_reply(request)
+  local stored = recall_request(request)
   if not stored then
     return nil
   end
-  call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
   local reply = {}
   for word in string.gmatch(string.sub(stored, 1, LONGEST_STORED_REPLY), '%S+') do
     reply[#reply + 1] = word
@@ -8436,35 +8866,35 @@ local function save_and_announce(object)
     announce(object)
   end
 end
-lib[179] = await_creation
-lib[180] = change
-lib[181] = clear_fields
-lib[182] = is_parent
-lib[183] = ms_since_opening
-lib[184] = ms_until_next_poll
-lib[185] = number
-lib[186] = publish_progress
-lib[187] = publish_state
-lib[188] = read_latch
-lib[189] = register_waiter
-lib[190] = save_and_announce
-lib[191] = start_epoch
-lib[192] = store_name
-lib[193] = stored_reply
-lib[194] = unregister_waiter
+lib[187] = await_creation
+lib[188] = change
+lib[189] = clear_fields
+lib[190] = is_parent
+lib[191] = ms_since_opening
+lib[192] = ms_until_next_poll
+lib[193] = number
+lib[194] = publish_progress
+lib[195] = publish_state
+lib[196] = read_latch
+lib[197] = register_waiter
+lib[198] = save_and_announce
+lib[199] = start_epoch
+lib[200] = store_name
+lib[201] = stored_reply
+lib[202] = unregister_waiter
 end
 do
-local broadcast, record = lib[31], lib[36]
-local keys = lib[49]
-local change, read_latch, save_and_announce = lib[180], lib[188], lib[190]
-local index_key = lib[13]
-local is_foreign, is_successor = lib[57], lib[58]
+local broadcast, record = lib[30], lib[35]
+local keys = lib[51]
+local change, read_latch, save_and_announce = lib[188], lib[196], lib[198]
+local index_key = lib[12]
+local is_foreign, is_successor = lib[59], lib[60]
 local records = lib[2]
-local read_lost, restore = lib[60], lib[61]
-local recall, remember = lib[43], lib[44]
+local read_lost, restore = lib[63], lib[64]
+local recall_reply, remember = lib[43], lib[45]
 local function with_all_fields(spec, kind)
   for _, field in ipairs(kind.fields) do
-    if field ~= 'keyttl' then
+    if spec.keyttl or (field ~= 'keyttl' and field ~= 'defaultkeyttl') then
       spec[field] = spec[field] or ''
     end
   end
@@ -8528,11 +8958,11 @@ local function definition_outcome(object, spec, owner)
   if is_successor(current_owner, owner) then -- a custom resource replaces another one of the same name
     return 'created', 'replaced'
   end
-  local is_same_spec = not differs(object, spec)
   if is_foreign(current_owner, owner) then -- koncli or the library may not change what a custom resource owns
-    return is_same_spec and 'unchanged' or 'owned'
+    spec.defaultkeyttl = nil -- the same keyTTL agrees, whichever of the two has written it
+    return differs(object, spec) and 'owned' or 'unchanged'
   end
-  if is_same_spec and current_owner == owner then
+  if current_owner == owner and not differs(object, spec) then
     return 'unchanged'
   end
   if keys.changes_keyed(object, spec) then -- only a new object may gain or lose its keys
@@ -8594,8 +9024,9 @@ end
 local function reset(kind)
   local request, detail = unpack(ARGV, 1, 2)
   local object = load_latch(kind)
-  local remembered_epoch = recall(object, request)
+  local remembered_epoch = recall_reply(object, request)
   if remembered_epoch then -- a retry
+    save_and_announce(object) -- loading a key may have given it a new spec, and so have opened it
     return {'reset', until_moment(kind.deadline(object)), remembered_epoch}
   end
   if not object.epoch then
@@ -8608,11 +9039,11 @@ local function reset(kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[195] = define
-lib[196] = import
-lib[197] = latch_kind
-lib[198] = load_latch
-lib[199] = reset
+lib[203] = define
+lib[204] = import
+lib[205] = latch_kind
+lib[206] = load_latch
+lib[207] = reset
 end
 do
 local notes = {}
@@ -8632,6 +9063,20 @@ function notes.get(object, topic, id)
   end
   return value
 end
+function notes.get_all(object, topic, ids)
+  local fields = {}
+  for i, id in ipairs(ids) do
+    fields[i] = field(topic, id)
+  end
+  local values = weigh(call('HMGET', object.called, unpack(fields)))
+  for i, stored in ipairs(values) do
+    if stored then
+      local cycle, value = string.match(stored, '^(%d+) (.*)$')
+      values[i] = cycle == object.state.cycle and value
+    end
+  end
+  return values
+end
 function notes.count(object, topic, id)
   return tonumber(notes.get(object, topic, id) or '') or 0
 end
@@ -8644,15 +9089,118 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[200] = notes
+lib[208] = notes
 end
 do
-local number = lib[185]
-local legacy = lib[3]
-local notes = lib[200]
+local notes = lib[208]
+local MOST_REPEATS = 1000 -- of one cycle
+local attempts = {}
+local function encode(participant)
+  return participant.attempt .. '\n' .. participant.pool .. '\n' .. participant.id
+end
+function attempts.decode(note)
+  return string.match(note or '', '^([^\n]+)\n([^\n]*)\n(.*)$')
+end
+function attempts.note_row(object, row, participant)
+  if participant.attempt ~= '' then
+    notes.put(object, 'row', row, encode(participant))
+  end
+end
+function attempts.note_repeat(object, participant)
+  local number = notes.count(object, 'repeat', 'count') + 1
+  if number <= MOST_REPEATS then
+    notes.put(object, 'repeat', 'count', text(number))
+    notes.put(object, 'repeat', text(number), encode(participant))
+  end
+end
+function attempts.repeats(object, limit)
+  local repeats = {}
+  for number = 1, math.min(notes.count(object, 'repeat', 'count'), limit, MOST_REPEATS) do
+    local attempt, pool, id = attempts.decode(notes.get(object, 'repeat', text(number)))
+    local uid = pool ~= '' and id or attempt
+    if attempt and notes.get(object, 'tried', uid) then
+      repeats[#repeats + 1] = {id = id, attempt = attempt, pool = pool, poduid = notes.get(object, 'present', id)}
+    end
+  end
+  return repeats
+end
+local function participant_of(listed)
+  if not listed.attempt then
+    return nil
+  end
+  local id = listed.work or listed.id
+  return {id = id, attempt = listed.attempt, pool = listed.pool or '', uid = listed.pool and id or listed.attempt}
+end
+local function restore_report(object, participant)
+  if notes.get(object, 'tried', participant.uid) then
+    return
+  end
+  notes.put(object, 'tried', participant.uid, '')
+  if participant.pool ~= '' then
+    notes.put(object, 'counted', participant.id, participant.pool)
+    notes.add(object, 'attempt', participant.attempt, 1)
+  end
+end
+local function restore_counted(object, row, participant)
+  restore_report(object, participant)
+  attempts.note_row(object, row, participant)
+  if participant.pool ~= '' then
+    notes.add(object, 'pool', participant.pool, 1)
+  else
+    notes.put(object, 'counted', participant.id, participant.uid)
+  end
+end
+function attempts.restore_row(object, listed)
+  local participant = participant_of(listed)
+  if participant then
+    restore_counted(object, listed.id, participant)
+  end
+  return participant
+end
+function attempts.restore_repeat(object, counted, listed)
+  local participant = participant_of(listed)
+  if not participant or notes.get(object, 'tried', participant.uid) then
+    return participant
+  end
+  local has_own_row = (tonumber(call('ZSCORE', counted, participant.uid) or '') or 0) > 0
+  if has_own_row then
+    restore_counted(object, participant.uid, participant)
+  else
+    restore_report(object, participant)
+    attempts.note_repeat(object, participant)
+  end
+  return participant
+end
+lib[209] = attempts
+end
+do
+local attempts = lib[209]
+local number = lib[193]
+local notes = lib[208]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
+local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+local GENERATED_SUFFIX = '^%-[bcdfghj-np-tvwxz24-9]+$' -- the characters that Kubernetes uses there
 local participants = {}
+local function is_uid(row)
+  return string.match(row, UID)
+end
+local function work_of(uid, name)
+  local index_suffix = string.match(uid, UID .. '(/%d+)$')
+  if not index_suffix then
+    return name
+  end
+  local job_name = string.sub(name, 1, -#index_suffix - 1)
+  return job_name .. index_suffix
+end
+local function pool_of(name)
+  local suffix = string.sub(name, -SUFFIX_LENGTH)
+  if not string.match(suffix, GENERATED_SUFFIX) then
+    return ''
+  end
+  return string.sub(name, 1, -SUFFIX_LENGTH - 1)
+end
 function participants.read(id, first)
   local participant = records.read(first, {})
   participant.id = id
@@ -8693,13 +9241,13 @@ local function adopt(object, counted)
   local rows_and_scores = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
   for i = 1, #rows_and_scores, 2 do
     local row, score = rows_and_scores[i], rows_and_scores[i + 1]
-    if legacy.is_uid(row) and may_go_on() then
+    if is_uid(row) and may_go_on() then
       local has_notes = notes.get(object, 'tried', row) or notes.get(object, 'counted', row)
       if not has_notes then
         local name = find_name(object, row, tonumber(score))
-        local pool = legacy.pool_of(name) -- 'extract-x7k2p' -> 'extract'
+        local pool = pool_of(name)
         notes.put(object, 'counted', row, pool)
-        notes.put(object, 'counted', legacy.work_of(row, name), 'adopted')
+        notes.put(object, 'counted', work_of(row, name), 'adopted')
         notes.add(object, 'pool', pool, 1)
       end
     end
@@ -8718,7 +9266,7 @@ local function work_behind(object, row)
   if pool ~= '' then
     return pool
   end
-  return legacy.work_of(uid, stored_name(object, row) or '')
+  return work_of(uid, stored_name(object, row) or '')
 end
 local function uid_rows_by_work(object, counted)
   if object.rows_by_work then
@@ -8726,7 +9274,7 @@ local function uid_rows_by_work(object, counted)
   end
   local rows_by_work = {}
   for _, row in ipairs(members_between(counted, '(' .. text(cycle_start(object)), '+inf', LONGEST_ARGS)) do
-    if legacy.is_uid(id_in(row)) then
+    if is_uid(id_in(row)) then
       local work = work_behind(object, row)
       rows_by_work[work] = rows_by_work[work] or {}
       table.insert(rows_by_work[work], row)
@@ -8773,6 +9321,7 @@ function participants.note_taken_back(object, row, work)
     notes.add(object, 'pool', work, -1)
   end
   notes.drop(object, 'counted', work)
+  notes.drop(object, 'row', row)
   notes.put(object, 'withdrawn', work, '')
 end
 function participants.is_counted(object, counted, id)
@@ -8795,7 +9344,7 @@ local function is_work_counted(object, counted, participant)
   if call('ZSCORE', counted, participant.uid) then
     return true
   end
-  if notes.get(object, 'counted', legacy.work_of(participant.uid, participant.name)) == 'adopted' then
+  if notes.get(object, 'counted', work_of(participant.uid, participant.name)) == 'adopted' then
     return true
   end
   local has_pool_of_other_attempt =
@@ -8839,6 +9388,9 @@ function participants.note(object, participant, is_new)
     end
   end
   notes.drop(object, 'withdrawn', participant.id)
+  if not is_new then
+    attempts.note_repeat(object, participant)
+  end
 end
 function participants.forget(object, participant, was_counted)
   if participant.pool ~= '' then
@@ -8846,21 +9398,24 @@ function participants.forget(object, participant, was_counted)
   end
   notes.drop(object, 'tried', participant.uid)
   notes.drop(object, 'counted', participant.id)
+  notes.drop(object, 'row', participant.id)
 end
 function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[201] = participants
+lib[210] = participants
 end
 do
-local legacy = lib[3]
-local notes = lib[200]
-local participants = lib[201]
+local notes = lib[208]
+local participants = lib[210]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
   return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+end
+function coming.lost_text(count, is_final)
+  return is_final and count or '0' .. count
 end
 function coming.failure(object, id)
   local note = notes.get(object, 'failure', id) or ''
@@ -8869,8 +9424,9 @@ function coming.failure(object, id)
     return nil
   end
   local is_superseded = has_flag(json, 'is_superseded') or has_flag(json, 'follows_superseded')
+  local is_final = string.sub(lost, 1, 1) ~= '0'
   return {
-    at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
+    at = tonumber(at), lost = tonumber(lost), is_final = is_final, sentence = sentence, json = json,
     needs_action = not is_superseded,
   }
 end
@@ -8919,15 +9475,16 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[202] = coming
+lib[211] = coming
 end
 do
-local record = lib[36]
-local change, publish_state, save_and_announce, stored_reply = lib[180], lib[187], lib[190], lib[193]
-local load_latch = lib[198]
-local end_waits = lib[52]
-local id_of = lib[12]
-local remember = lib[44]
+local record = lib[35]
+local MENTIONS = lib[49]
+local change, publish_state, save_and_announce, stored_reply = lib[188], lib[195], lib[198], lib[201]
+local load_latch = lib[206]
+local end_waits = lib[54]
+local id_of = lib[11]
+local remember = lib[45]
 local failing = {kinds = {}}
 function failing.load(use)
   local kind_name = string.match(id_of(KEY), '^%a+') -- 'barrier/etl' -> 'barrier'
@@ -8960,31 +9517,33 @@ function failing.has_fail_policy(object)
   return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
 end
 function failing.run_once(request, use, act)
-  local object, kind = failing.load(use)
+  local code, first_phase = unpack(stored_reply(request) or {})
+  local is_retry = code ~= nil
+  local object, kind = failing.load(is_retry and MENTIONS or use) -- with MENTIONS, a missing key stays missing
   if not object.epoch then -- the latch does not exist
-    return {'absent', -1, '', ''}
+    return {code or 'absent', -1, first_phase or '', ''}
   end
-  local first_reply = stored_reply(object, request)
-  local code = first_reply and first_reply[1]
-  if not code then
+  if not is_retry then
     code = act(object, kind)
+    remember(object, request, code .. ' ' .. object.state.phase)
   end
-  remember(object, request, code)
   save_and_announce(object)
   local phase = object.state.phase
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[203] = failing
+lib[212] = failing
 end
 do
-local coming = lib[202]
-local read_fields = lib[35]
-local listeners_of, listening = lib[54], lib[55]
+local attempts = lib[209]
+local coming = lib[211]
+local read_fields = lib[34]
+local listeners_of, listening = lib[56], lib[57]
+local notes = lib[208]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
-  local values = {'id at name'}
+  local values = {'id at name attempt pool work poduid'}
   for first = 1, #ids_and_scores, 2 * PAGE do
     local last = math.min(#ids_and_scores, first + 2 * PAGE - 1)
     local ids, times = {}, {}
@@ -8993,12 +9552,19 @@ local function named_rows(object, zset, limit, rank)
       times[#times + 1] = ids_and_scores[i + 1]
     end
     local names = weigh(call('HMGET', object.called, unpack(ids)))
-    for i, name in ipairs(names) do
+    local row_notes, pod_uids = notes.get_all(object, 'row', ids), notes.get_all(object, 'present', ids)
+    for i, id in ipairs(ids) do
       local count = #values
-      values[count + 1], values[count + 2], values[count + 3] = ids[i], times[i], name or ''
+      local attempt, pool, work = attempts.decode(row_notes[i])
+      values[count + 1], values[count + 2], values[count + 3] = id, times[i], names[i] or ''
+      values[count + 4], values[count + 5] = attempt or '', pool or ''
+      values[count + 6], values[count + 7] = work ~= id and work or '', pod_uids[i] or ''
     end
   end
   return values
+end
+local function repeat_rows(object, limit)
+  return records.tabulate(attempts.repeats(object, limit), {'id', 'attempt', 'pool', 'poduid'})
 end
 local function expected_participants(object, kind)
   if not kind.counted_part then -- a gate has no participants
@@ -9024,21 +9590,22 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[204] = named_rows
-lib[205] = snapshot
+lib[213] = named_rows
+lib[214] = repeat_rows
+lib[215] = snapshot
 end
 do
-local announce, broadcast, record = lib[29], lib[31], lib[36]
-local keys = lib[49]
-local read_latch = lib[188]
-local drop_listeners = lib[51]
-local may_delete = lib[59]
-local recall, remember = lib[43], lib[44]
+local announce, broadcast, record = lib[28], lib[30], lib[35]
+local keys = lib[51]
+local read_latch = lib[196]
+local drop_listeners = lib[53]
+local may_delete = lib[61]
+local recall_reply, remember = lib[43], lib[45]
 operation('latch_delete', FREES, function()
   local request, owner = unpack(ARGV, 1, 2)
   local object = read_latch()
   local current_owner = object.state.owner
-  local remembered_owner = recall(object, request)
+  local remembered_owner = recall_reply(object, request)
   if remembered_owner then
     return {'deleted', -1, remembered_owner}
   end
@@ -9061,14 +9628,13 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[202]
-local failing = lib[203]
-local record = lib[36]
-local MAKES, USES = lib[46], lib[48]
-local change, number, publish_progress, save_and_announce = lib[180], lib[185], lib[186], lib[190]
-local legacy = lib[3]
-local notes = lib[200]
-local participants = lib[201]
+local coming = lib[211]
+local failing = lib[212]
+local record = lib[35]
+local MAKES, USES = lib[48], lib[50]
+local change, number, publish_progress, save_and_announce = lib[188], lib[193], lib[194], lib[198]
+local notes = lib[208]
+local participants = lib[210]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -9081,7 +9647,7 @@ local function read_report()
     if participant.at then
       has_failure = true
       participant.at = tonumber(participant.at)
-      participant.lost = legacy.owed_text(participant.owed, participant.final == '1')
+      participant.lost = coming.lost_text(participant.owed, participant.final == '1')
       participant.description = participant.sentence .. '\n' .. participant.json
     end
   end
@@ -9238,11 +9804,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[203]
-local record = lib[36]
-local USES = lib[48]
-local publish_progress, save_and_announce = lib[186], lib[190]
-local participants = lib[201]
+local failing = lib[212]
+local record = lib[35]
+local USES = lib[50]
+local publish_progress, save_and_announce = lib[194], lib[198]
+local participants = lib[210]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -9284,9 +9850,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[202]
-local failing = lib[203]
-local change, save_and_announce = lib[180], lib[190]
+local coming = lib[211]
+local failing = lib[212]
+local change, save_and_announce = lib[188], lib[198]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
     call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
@@ -9318,9 +9884,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[203]
-local MAKES = lib[46]
-local change = lib[180]
+local failing = lib[212]
+local MAKES = lib[48]
+local change = lib[188]
 operation('latch_fail', GROWS, function()
   local request, reason = unpack(ARGV, 1, 2)
   return failing.run_once(request, MAKES, function(object, kind)
@@ -9340,10 +9906,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[203]
-local record = lib[36]
-local USES = lib[48]
-local change, clear_fields = lib[180], lib[181]
+local failing = lib[212]
+local record = lib[35]
+local USES = lib[50]
+local change, clear_fields = lib[188], lib[189]
 operation('latch_reopen', GROWS, function()
   local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
   local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
@@ -9366,14 +9932,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[202]
-local failing = lib[203]
-local record = lib[36]
-local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[180], lib[181],
-  lib[182], lib[185], lib[187], lib[191], lib[192]
-local latch_kind = lib[197]
-local end_waits, listening = lib[52], lib[55]
-local notes = lib[200]
+local coming = lib[211]
+local failing = lib[212]
+local record = lib[35]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[188], lib[189],
+  lib[190], lib[193], lib[195], lib[199], lib[200]
+local latch_kind = lib[205]
+local end_waits, listening = lib[54], lib[57]
+local notes = lib[208]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -9558,43 +10124,37 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[206] = BARRIER
-lib[207] = add_arrival
-lib[208] = arrival_count
-lib[209] = deadline
-lib[210] = fail_if_overdue
-lib[211] = is_cyclic
-lib[212] = open_if_complete
-lib[213] = progress
-lib[214] = resume_deadline
-lib[215] = set_deadline
-lib[216] = target
+lib[216] = BARRIER
+lib[217] = add_arrival
+lib[218] = arrival_count
+lib[219] = deadline
+lib[220] = fail_if_overdue
+lib[221] = is_cyclic
+lib[222] = open_if_complete
+lib[223] = progress
+lib[224] = resume_deadline
+lib[225] = set_deadline
+lib[226] = target
 end
 do
-local BARRIER = lib[206]
-local define = lib[195]
+local BARRIER = lib[216]
+local define = lib[203]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
+local attempts = lib[209]
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[206], lib[207], lib[208], lib[209], lib[210], lib[212], lib[213], lib[216]
-local coming = lib[202]
-local MAKES = lib[46]
-local change, number, publish_progress, save_and_announce, store_name, stored_reply = lib[180], lib[185],
-  lib[186], lib[190], lib[192], lib[193]
-local load_latch = lib[198]
-local notes = lib[200]
-local participants = lib[201]
-local remember = lib[44]
-local function rename_arrival(object, participant)
-  local arrived_at = call('ZSCORE', object.arrivals, participant.uid)
-  if arrived_at and call('ZADD', object.arrivals, 'NX', arrived_at, participant.id) == 1 then
-    call('ZREM', object.arrivals, participant.uid)
-    store_name(object, participant.id, participant.name)
-  end
-end
+  lib[216], lib[217], lib[218], lib[219], lib[220], lib[222], lib[223], lib[226]
+local coming = lib[211]
+local MAKES = lib[48]
+local change, number, publish_progress, save_and_announce, stored_reply = lib[188], lib[193], lib[194],
+  lib[198], lib[201]
+local load_latch = lib[206]
+local notes = lib[208]
+local participants = lib[210]
+local remember = lib[45]
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
   if not counted_cycle then
@@ -9613,20 +10173,18 @@ local function count_arrival(object, participant)
   end
   participants.note(object, participant, is_new)
   if participant.attempt ~= '' then
-    call('ZADD', object.cycles, object.state.cycle, participant.uid)
+    call('ZADD', object.cycles, object.state.cycle, participant.uid) -- for `was_reported_before`
   end
   if participant.pod then
     notes.put(object, 'present', participant.id, participant.pod) -- for barrier_withdraw
   end
   if not is_new then
-    if participant.ended == 'rename' then
-      rename_arrival(object, participant)
-    end
     change(object, 'repeats', text(number(object, 'repeats') + 1)) -- only for the status
     return 'already'
   end
   local arrival_id = participants.unused_row(object.arrivals, participant.id) -- the id, made unique if it is taken
   add_arrival(object, arrival_id, coming.display_name(object, participant.id, participant.name))
+  attempts.note_row(object, arrival_id, participant)
   return 'arrived'
 end
 local function arrive(object, request, participant)
@@ -9652,32 +10210,32 @@ end
 operation('barrier_arrive', GROWS, function()
   local request, arrival_id = unpack(ARGV, 1, 2)
   local participant = participants.read(arrival_id, 3) -- its other fields begin at ARGV[3]
+  local first_reply = stored_reply(request)
+  if first_reply then -- the call is a retry
+    first_reply[#first_reply + 1] = '' -- the reason, which only a failed arrival has
+    return first_reply
+  end
   local object = load_latch(BARRIER, MAKES)
   fail_if_overdue(object)
   if not object.epoch then -- the barrier does not exist
     return {'absent', -1, '', '0', 0, 0, 0, '', ''}
   end
-  local reply = stored_reply(object, request)
-  local reason = ''
-  if not reply then -- the call is no retry
-    reply = arrive(object, request, participant)
-    reason = object.state.reason or ''
-  end
+  local reply = arrive(object, request, participant)
   save_and_announce(object)
-  reply[#reply + 1] = reason
+  reply[#reply + 1] = object.state.reason or ''
   return reply
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[206],
-  lib[207], lib[209], lib[210], lib[211], lib[212], lib[213]
-local resume_deadline = lib[214]
-local MAKES = lib[46]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[216],
+  lib[217], lib[219], lib[220], lib[221], lib[222], lib[223]
+local resume_deadline = lib[224]
+local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[179], lib[183], lib[184], lib[185], lib[186], lib[189]
-local save_and_announce, unregister_waiter = lib[190], lib[194]
-local load_latch = lib[198]
-local participants = lib[201]
+  lib[187], lib[191], lib[192], lib[193], lib[194], lib[197]
+local save_and_announce, unregister_waiter = lib[198], lib[202]
+local load_latch = lib[206]
+local participants = lib[210]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -9745,15 +10303,15 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[206],
-  lib[208], lib[209], lib[210], lib[211], lib[213], lib[215], lib[216]
-local record = lib[36]
-local USES = lib[48]
-local change, clear_fields, publish_progress, save_and_announce = lib[180], lib[181], lib[186], lib[190]
-local load_latch = lib[198]
-local notes = lib[200]
-local participants = lib[201]
-local memory_key = lib[41]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[216],
+  lib[218], lib[219], lib[220], lib[221], lib[223], lib[225], lib[226]
+local record = lib[35]
+local USES = lib[50]
+local change, clear_fields, publish_progress, save_and_announce = lib[188], lib[189], lib[194], lib[198]
+local load_latch = lib[206]
+local notes = lib[208]
+local participants = lib[210]
+local memory_key, remember = lib[40], lib[45]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
   if participant.pod then
@@ -9784,6 +10342,7 @@ operation('barrier_withdraw', FREES, function()
   local participant = participants.read(arrival_id, 2) -- its other fields begin at ARGV[2]
   local object = load_latch(BARRIER, USES)
   if not object.epoch then -- the barrier does not exist
+    remember(object, 'withdrawn/' .. participant.id, participant.pod or '')
     return {'absent', -1}
   end
   fail_if_overdue(object)
@@ -9800,10 +10359,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[206], lib[208], lib[210]
-local save_and_announce = lib[190]
-local load_latch = lib[198]
-local named_rows, snapshot = lib[204], lib[205]
+local BARRIER, arrival_count, fail_if_overdue = lib[216], lib[218], lib[220]
+local save_and_announce = lib[198]
+local load_latch = lib[206]
+local named_rows, repeat_rows, snapshot = lib[213], lib[214], lib[215]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -9815,27 +10374,54 @@ operation('barrier_read', FREES, function()
   save_and_announce(object)
   return snapshot(object, BARRIER, waiters_limit, {
     arrived = arrival_count(object),
-    arrivals = named_rows(object, object.arrivals, arrivals_limit), -- each with its id, time and name
+    arrivals = named_rows(object, object.arrivals, arrivals_limit),
+    repeated = repeat_rows(object, arrivals_limit),
   })
 end)
 end
 do
-local BARRIER = lib[206]
-local reset = lib[199]
+local BARRIER = lib[216]
+local reset = lib[207]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[206], lib[208], lib[211], lib[215]
-local change, clear_fields, number, store_name = lib[180], lib[181], lib[185], lib[192]
-local import = lib[196]
+local attempts = lib[209]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[216], lib[218], lib[221], lib[225]
+local change, clear_fields, number, store_name = lib[188], lib[189], lib[193], lib[200]
+local import = lib[204]
+local notes = lib[208]
+local recall = lib[42]
+local function was_withdrawn(object, arrival)
+  local pod_uid = object.state.phase ~= 'Open' and recall(object, 'withdrawn/' .. arrival.id)
+  return pod_uid == '' or pod_uid == arrival.poduid
+end
+local function restore_pod(object, arrival, participant)
+  if arrival.poduid then
+    notes.put(object, 'present', arrival.id, arrival.poduid)
+  end
+  if participant then
+    call('ZADD', object.cycles, object.state.cycle, participant.uid)
+  end
+end
+local function restore_arrival(object, arrival)
+  call('ZADD', object.arrivals, arrival.at, arrival.id)
+  store_name(object, arrival.id, arrival.name)
+  if is_cyclic(object) then -- `cycles` has the last cycle in which each id has arrived
+    call('ZADD', object.cycles, object.state.cycle, arrival.id)
+  end
+  restore_pod(object, arrival, attempts.restore_row(object, arrival))
+end
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
-    call('ZADD', object.arrivals, arrival.at, arrival.id)
-    store_name(object, arrival.id, arrival.name)
-    if is_cyclic(object) then -- `cycles` has the last cycle in which each id has arrived
-      call('ZADD', object.cycles, object.state.cycle, arrival.id)
+    if not was_withdrawn(object, arrival) then
+      restore_arrival(object, arrival)
+    end
+  end
+  for _, report in ipairs(lost.lists.repeated or {}) do
+    if not was_withdrawn(object, report) then
+      restore_pod(object, report, attempts.restore_repeat(object, object.arrivals, report))
     end
   end
   if object.state.phase == 'Open' then
@@ -9855,17 +10441,17 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[202]
-local failing = lib[203]
-local record = lib[36]
+local coming = lib[211]
+local failing = lib[212]
+local record = lib[35]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
-  lib[180], lib[181], lib[185], lib[186], lib[187], lib[190], lib[191]
-local stored_reply = lib[193]
-local latch_kind, load_latch = lib[197], lib[198]
-local end_waits = lib[52]
-local participants = lib[201]
+  lib[188], lib[189], lib[193], lib[194], lib[195], lib[198], lib[199]
+local stored_reply = lib[201]
+local latch_kind, load_latch = lib[205], lib[206]
+local end_waits = lib[54]
+local participants = lib[210]
 local FIELDS = lib[1]
-local remember = lib[44]
+local remember = lib[45]
 local function deadline()
   return math.huge
 end
@@ -9935,13 +10521,13 @@ local function change_counter(use, apply)
   local request, member_id = unpack(ARGV, 1, 2)
   local participant = participants.read(member_id, 4) -- its other fields begin at ARGV[4]
   local count = whole(3, 'count', 1)
+  local first_reply = stored_reply(request)
+  if first_reply then
+    return first_reply
+  end
   local object = load_latch(WAITGROUP, use)
   if not object.epoch then
     return {'absent', -1, '', '0', 0, 0, ''}
-  end
-  local first_reply = stored_reply(object, request)
-  if first_reply then
-    return first_reply
   end
   local code = apply(object, participant, count)
   local reply = {
@@ -9955,27 +10541,27 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[217] = WAITGROUP
-lib[218] = begin_round
-lib[219] = change_counter
-lib[220] = count_repeat
-lib[221] = counter
-lib[222] = end_round
-lib[223] = progress
+lib[227] = WAITGROUP
+lib[228] = begin_round
+lib[229] = change_counter
+lib[230] = count_repeat
+lib[231] = counter
+lib[232] = end_round
+lib[233] = progress
 end
 do
-local WAITGROUP = lib[217]
-local define = lib[195]
+local WAITGROUP = lib[227]
+local define = lib[203]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
 end
 do
-local record = lib[36]
-local MAKES = lib[46]
-local change, number, store_name = lib[180], lib[185], lib[192]
-local notes = lib[200]
-local begin_round, change_counter, count_repeat, counter = lib[218], lib[219], lib[220], lib[221]
+local record = lib[35]
+local MAKES = lib[48]
+local change, number, store_name = lib[188], lib[193], lib[200]
+local notes = lib[208]
+local begin_round, change_counter, count_repeat, counter = lib[228], lib[229], lib[230], lib[231]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10012,13 +10598,14 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local coming = lib[202]
-local record = lib[36]
-local USES = lib[48]
-local change, number, store_name = lib[180], lib[185], lib[192]
-local notes = lib[200]
-local participants = lib[201]
-local change_counter, count_repeat, counter, end_round = lib[219], lib[220], lib[221], lib[222]
+local attempts = lib[209]
+local coming = lib[211]
+local record = lib[35]
+local USES = lib[50]
+local change, number, store_name = lib[188], lib[193], lib[200]
+local notes = lib[208]
+local participants = lib[210]
+local change_counter, count_repeat, counter, end_round = lib[229], lib[230], lib[231], lib[232]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -10062,6 +10649,7 @@ local function finish_named(object, participant)
   local row = participants.unused_row(object.finished, participant.uid) -- the uid, made unique if it is taken
   call('ZADD', object.finished, text(NOW), row)
   store_name(object, participant.uid, participant.name)
+  attempts.note_row(object, row, participant)
   return 1
 end
 local function finish_members(object, participant, count)
@@ -10094,12 +10682,12 @@ operation('waitgroup_done', FREES, function()
 end)
 end
 do
-local MAKES = lib[46]
+local MAKES = lib[48]
 local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
-  lib[179], lib[183], lib[185], lib[186], lib[189], lib[190]
-local unregister_waiter = lib[194]
-local load_latch = lib[198]
-local WAITGROUP, progress = lib[217], lib[223]
+  lib[187], lib[191], lib[193], lib[194], lib[197], lib[198]
+local unregister_waiter = lib[202]
+local load_latch = lib[206]
+local WAITGROUP, progress = lib[227], lib[233]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -10140,9 +10728,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local load_latch = lib[198]
-local named_rows, snapshot = lib[204], lib[205]
-local WAITGROUP, counter = lib[217], lib[221]
+local load_latch = lib[206]
+local named_rows, repeat_rows, snapshot = lib[213], lib[214], lib[215]
+local WAITGROUP, counter = lib[227], lib[231]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10157,25 +10745,34 @@ operation('waitgroup_read', FREES, function()
     memberstotal = call('ZCARD', object.members),
     finished = named_rows(object, object.finished, members_limit, uncounted),
     finishedtotal = call('ZCARD', object.finished) - uncounted,
+    repeated = repeat_rows(object, members_limit),
   })
 end)
 end
 do
-local reset = lib[199]
-local WAITGROUP = lib[217]
+local reset = lib[207]
+local WAITGROUP = lib[227]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local change, number, store_name = lib[180], lib[185], lib[192]
-local import = lib[196]
-local WAITGROUP, counter = lib[217], lib[221]
+local attempts = lib[209]
+local change, number, store_name = lib[188], lib[193], lib[200]
+local import = lib[204]
+local WAITGROUP, counter = lib[227], lib[231]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
       call('ZADD', object[part], member.at, member.id)
       store_name(object, member.id, member.name)
+      attempts.restore_row(object, member)
+    end
+  end
+  for _, report in ipairs(lost.lists.repeated or {}) do
+    local participant = attempts.restore_repeat(object, object.finished, report)
+    if participant then
+      call('ZADD', object.finished, 'NX', 0, participant.uid) -- as waitgroup_done lists it, without counting it
     end
   end
   if lost.state.failed then
@@ -10193,13 +10790,13 @@ operation('waitgroup_import', GROWS, function()
 end)
 end
 do
-local broadcast, record = lib[31], lib[36]
-local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[180], lib[181], lib[182],
-  lib[185], lib[187], lib[191]
-local latch_kind = lib[197]
-local end_waits = lib[52]
-local evaluated_key = lib[23]
-local INHERITED = lib[56]
+local broadcast, record = lib[30], lib[35]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[188], lib[189], lib[190],
+  lib[193], lib[195], lib[199]
+local latch_kind = lib[205]
+local end_waits = lib[54]
+local evaluated_key = lib[22]
+local INHERITED = lib[58]
 local FIELDS, records = lib[1], lib[2]
 local EVALUATION_REST = 1000 -- ms after an evaluation in which no other is requested
 local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
@@ -10262,7 +10859,7 @@ local function update_phase(object, why)
   end
 end
 local function store_verdict(object, verdict, moment, reason)
-  clear_fields(object, DECISION) -- a reset by an earlier release leaves the fields that it does not know
+  clear_fields(object, DECISION) -- a gate that was reset in an earlier format may still have some of them
   change(object, 'verdict', verdict)
   change(object, verdict == 'Open' and 'opened' or 'failed', moment)
   change(object, 'reason', reason)
@@ -10372,29 +10969,29 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[224] = GATE
-lib[225] = change_cluster
-lib[226] = deadline
-lib[227] = fail_if_overdue
-lib[228] = request_evaluation
-lib[229] = set_deadline
-lib[230] = store_verdict
-lib[231] = update_phase
+lib[234] = GATE
+lib[235] = change_cluster
+lib[236] = deadline
+lib[237] = fail_if_overdue
+lib[238] = request_evaluation
+lib[239] = set_deadline
+lib[240] = store_verdict
+lib[241] = update_phase
 end
 do
-local GATE = lib[224]
-local define = lib[195]
+local GATE = lib[234]
+local define = lib[203]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[224], lib[226], lib[227], lib[230]
-local set = lib[38]
-local USES = lib[48]
-local change, number, publish_progress, save_and_announce = lib[180], lib[185], lib[186], lib[190]
-local load_latch = lib[198]
-local evaluated_key = lib[23]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[234], lib[236], lib[237], lib[240]
+local set = lib[37]
+local USES = lib[50]
+local change, number, publish_progress, save_and_announce = lib[188], lib[193], lib[194], lib[198]
+local load_latch = lib[206]
+local evaluated_key = lib[22]
 local EVALUATED_TTL = 5000 -- ms
 local function store_evaluation(object, verdict, fields)
   local code = 'unchanged'
@@ -10437,10 +11034,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[224]
-local announce, set = lib[29], lib[38]
-local save_and_announce = lib[190]
-local load_latch = lib[198]
+local GATE = lib[234]
+local announce, set = lib[28], lib[37]
+local save_and_announce = lib[198]
+local load_latch = lib[206]
 operation('gate_recheck', GROWS, function()
   local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
   local object = load_latch(GATE)
@@ -10457,23 +11054,23 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[224], lib[226], lib[227], lib[231]
-local MAKES = lib[46]
-local change, save_and_announce, stored_reply = lib[180], lib[190], lib[193]
-local load_latch = lib[198]
-local remember = lib[44]
+local GATE, deadline, fail_if_overdue, update_phase = lib[234], lib[236], lib[237], lib[241]
+local MAKES = lib[48]
+local change, save_and_announce, stored_reply = lib[188], lib[198], lib[201]
+local load_latch = lib[206]
+local remember = lib[45]
 operation('gate_override', GROWS, function()
   local request, override = unpack(ARGV, 1, 2)
   if override ~= 'Open' and override ~= 'Closed' and override ~= '' then
     error('KONDUCTOR argument override must be Open, Closed or empty, got ' .. override)
   end
+  local first_reply = stored_reply(request)
+  if first_reply then
+    return first_reply
+  end
   local object = load_latch(GATE, MAKES)
   if not object.epoch then -- the gate does not exist
     return {'absent', -1, '', ''}
-  end
-  local first_reply = stored_reply(object, request)
-  if first_reply then
-    return first_reply
   end
   fail_if_overdue(object)
   local code = 'unchanged'
@@ -10489,12 +11086,12 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[224], lib[226], lib[227], lib[228]
-local MAKES = lib[46]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[234], lib[236], lib[237], lib[238]
+local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[179], lib[183], lib[184], lib[185], lib[186], lib[189]
-local save_and_announce, unregister_waiter = lib[190], lib[194]
-local load_latch = lib[198]
+  lib[187], lib[191], lib[192], lib[193], lib[194], lib[197]
+local save_and_announce, unregister_waiter = lib[198], lib[202]
+local load_latch = lib[206]
 local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
 local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
 local function keep_waiting(object, request)
@@ -10546,10 +11143,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[224], lib[227]
-local save_and_announce = lib[190]
-local load_latch = lib[198]
-local snapshot = lib[205]
+local GATE, fail_if_overdue = lib[234], lib[237]
+local save_and_announce = lib[198]
+local load_latch = lib[206]
+local snapshot = lib[215]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -10562,15 +11159,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[224]
-local reset = lib[199]
+local GATE = lib[234]
+local reset = lib[207]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[224], lib[229]
-local import = lib[196]
+local GATE, set_deadline = lib[234], lib[239]
+local import = lib[204]
 local function revive(object)
   set_deadline(object)
   return ''
@@ -10580,10 +11177,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[224], lib[225], lib[226]
-local keys = lib[49]
-local is_parent, save_and_announce = lib[182], lib[190]
-local load_latch = lib[198]
+local GATE, change_cluster, deadline = lib[234], lib[235], lib[236]
+local keys = lib[51]
+local is_parent, save_and_announce = lib[190], lib[198]
+local load_latch = lib[206]
 operation('gate_inherit', FREES, function()
   local object = load_latch(GATE)
   if not object.epoch then
@@ -10598,8 +11195,8 @@ operation('gate_inherit', FREES, function()
 end)
 end
 do
-local key_lists = lib[45]
-local id_of = lib[12]
+local key_lists = lib[46]
+local id_of = lib[11]
 local KEYS_AT_ONCE = 20
 local VALUES_AT_ONCE = 2000
 local function earlier(one, other)
@@ -10640,7 +11237,8 @@ operation('keys_read', FREES, function()
   local listed_keys = key_lists.page(parent, of_busy, rank, math.min(limit, KEYS_AT_ONCE))
   local is_first_of_latest = not of_busy and rank == 0 and #listed_keys > 0
   local newest_key = is_first_of_latest and call('HGET', parent, 'newest')
-  local longest_ttl = call('HGET', parent, 'reach') or call('HGET', parent, 'ttl') or '0'
+  local reach, ttl = unpack(call('HMGET', parent, 'reach', 'ttl'), 1, 2)
+  local longest_ttl = end_of(math.max(score_of(reach or '0') or 0, tonumber(ttl) or 0))
   local page = {keys_and_replies = {}, value_count = 0, next_change = -1}
   if newest_key then
     add_key(page, read, parent, newest_key)
@@ -10662,22 +11260,22 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[206]
-local GATE = lib[224]
-local id_of = lib[12]
-local WAITGROUP = lib[217]
+local BARRIER = lib[216]
+local GATE = lib[234]
+local id_of = lib[11]
+local WAITGROUP = lib[227]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[232] = kind_of_latch
+lib[242] = kind_of_latch
 end
 do
-local announce = lib[29]
-local MENTIONS = lib[47]
-local read_latch, save_and_announce, unregister_waiter = lib[188], lib[190], lib[194]
-local kind_of_latch = lib[232]
-local load_latch = lib[198]
+local announce = lib[28]
+local MENTIONS = lib[49]
+local read_latch, save_and_announce, unregister_waiter = lib[196], lib[198], lib[202]
+local kind_of_latch = lib[242]
+local load_latch = lib[206]
 local function leave_once(request)
   local object = read_latch()
   unregister_waiter(object, request)
@@ -10699,10 +11297,10 @@ operation('latch_leave', FREES, function()
 end)
 end
 do
-local MENTIONS = lib[47]
-local save_and_announce = lib[190]
-local kind_of_latch = lib[232]
-local load_latch = lib[198]
+local MENTIONS = lib[49]
+local save_and_announce = lib[198]
+local kind_of_latch = lib[242]
+local load_latch = lib[206]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true

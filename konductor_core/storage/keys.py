@@ -33,8 +33,8 @@ Namespaces:
         followed                  other requests of its holder wait with it, each as `member <request>` -> its member
         competitor hold           what competes under onConflict
         winner lostat             the winner, and the mutex at which the request has lost
-        format                    4, unless an earlier release has made it
-        listener                  the ID of the client's shared connections that take its messages; always with `slow`
+        format                    4; only the previous release reads it
+        listener                  the ID of the client's shared connections that take its messages
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
     konductor:{ns}:awaited                zset    absent object that requests wait for -> until when it
@@ -60,9 +60,11 @@ Namespaces:
     konductor:{ns}:hosts                  string  the namespaces that this one has access to; stored like `guests`
     konductor:{ns}:marker                 string  1 once the controller has stored the whole namespace;
                                                   if it is missing, Redis has lost its data
+    konductor:{ns}:restoring:<token>      string  1 from the start of a restore, which sets the marker only if this
+                                                  key still exists; TTL 1 h
     konductor:{ns}:mirrors                hash    object -> uid of the custom resource that mirrors it
     konductor:{ns}:namespaces             set     only where the controller runs: every namespace with a marker
-    konductor:{ns}:functions              string  only where the controller runs: left by earlier releases, and not read
+    konductor:{ns}:functions              string  only where the controller runs: may exist, but is not written or read
     konductor:{ns}:users                  hash    only where the controller runs: namespace with a Redis user -> the
                                                   uid of the namespace, or `inherited`
     konductor:{ns}:written                string  only where the controller runs: shows that Redis accepts writes;
@@ -92,7 +94,7 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
         idle                      the free slots, idle longest first
         overrides                 the permits of single keys, each as ` <key>=<permits>`
         paused                    `<end> <since> <actor>`, a newline and the reason
-        limit                     the permits, while slots or a pause keep the field `permits` at 0 for earlier releases
+        limit                     the permits, while slots or a pause keep the field `permits` at 0
         slotpauses                a line for each paused slot
         allslots alllimit narrowed      see `lua/lib/limits.lua`
         done executor sealed result     of a once whose task has completed
@@ -155,17 +157,20 @@ after its last use:
     o                                     hash    the fields of its kind, and these of the whole object:
         keyed                     `<epoch>.<version of the spec>`
         keyttl
+        defaultkeyttl             repeats `keyttl` if no user has written that
         newest                    the key that was created last
         reach                     the longest TTL that a lease of a key had, if longer than the spec's
         resumes                   until then, no permits are granted
                                                   or these of one key:
         keyed                     the version of its copy of the spec
         keyttl
+        defaultkeyttl
         kept                      when the key expires
         wanted                    the last score in `o:wanted`
     o:keys                                zset    key -> when it is forgotten
     o:busy                                zset    key that is held or waited for -> number of holders and waiters
     o:ends                                zset    key -> when its use ends, or minus the moment since which it is idle
+    o:lasting                             zset    key that does not expire -> its last use, or when its use ends
     o:wanted                              zset    of a key: request for several objects -> until when it counts
 
 Waiters of a barrier, wait group, gate or once:
@@ -217,6 +222,7 @@ __all__ = [
     "namespaces",
     "nudge",
     "request",
+    "restoring",
     "users",
     "wake",
     "written",
@@ -334,6 +340,11 @@ def namespace_of(key: str) -> str:
 def marker(namespace: str) -> str:
     """Return the key that is missing after Redis has lost a namespace."""
     return _namespaced(namespace, "marker")
+
+
+def restoring(namespace: str, token: str) -> str:
+    """Return the key that one attempt to restore a namespace writes first, so that it notices a further loss."""
+    return _namespaced(namespace, f"restoring:{token}")
 
 
 def mirrors(namespace: str) -> str:

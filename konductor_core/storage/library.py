@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_9f2a01e5f8"
+NAME: Final = "konductor_6ee25dea18"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -33,6 +33,7 @@ OPERATIONS: Final = (
     "latch_leave",
     "latch_reopen",
     "latch_repeat",
+    "marker_set",
     "once_complete",
     "once_fail",
     "once_wait",
@@ -49,12 +50,14 @@ OPERATIONS: Final = (
     "permit_listen",
     "permit_lost",
     "permit_pause",
+    "permit_placehold",
     "permit_read",
     "permit_reclaim",
     "permit_release",
     "permit_renew",
     "permit_reset",
     "permit_resume",
+    "permit_retain",
     "permit_stay",
     "permit_time_left",
     "pulse_note",

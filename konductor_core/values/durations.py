@@ -63,7 +63,9 @@ DEFAULT_TTL: Final = 5 * MINUTE
 """TTL of a lease unless it is renewed."""
 
 KEY_TTL: Final = HOUR
-"""Time after which an unused key of an object that grants permits is forgotten, unless its spec has another."""
+"""Time after which an unused key of an object that grants permits is forgotten, unless its spec has another.
+
+Neither default applies to the keys that `Spec.keeps_keys` covers."""
 
 OPENING_KEY_TTL: Final = 7 * DAY
 """Time after which an unused key of a barrier, wait group, gate or Once is forgotten, unless its spec has another."""

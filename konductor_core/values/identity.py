@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final, NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
-from konductor_core.deprecated import moved_name
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.values.names import join_key, unescaped
 from konductor_core.values.selectors import is_selector
@@ -119,9 +118,3 @@ class ObjectRef(NamedTuple):
         if not (kind and name) or (slash and not key):
             raise InvalidInput(f"object {quoted(text)} is not valid: write kind/name, for example semaphore/builds")
         return cls(Kind.parse(kind), namespace, name, unescaped(key))
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        return moved_name(__name__, name, "values.names", "values.process", "values.legacy")

@@ -15,7 +15,9 @@ __all__ = [
     "HOLD_ROLE",
     "JOB_STAMP",
     "MEMBERS_LIMIT",
+    "REPEATING_SCRIPT",
     "RESTARTS_ALWAYS",
+    "SCRIPT",
     "JobStamp",
     "PodRole",
     "Sharing",
@@ -25,6 +27,11 @@ __all__ = [
 
 MEMBERS_LIMIT: Final = 1_000
 """The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same number."""
+
+SCRIPT: Final = "script"
+"""The beginning of the client's name of a script that has acquired with koncli. `lua/lib/scripts.lua` has the same."""
+REPEATING_SCRIPT: Final = f"{SCRIPT}."
+"""That beginning if all acquires of the script are one member. Otherwise `SCRIPT` is followed by an ID."""
 
 JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
 """The variable in which the pod of a Job or task has its `JobStamp`."""

@@ -16,6 +16,10 @@ if TYPE_CHECKING:
 SERVICE_ACCOUNT_NAMESPACE: Final = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 INSTALLATION: Final = "KONDUCTOR_INSTALLATION"
 """The variable with which the webhook marks the pods of its cluster."""
+LOCAL_RUN: Final = "KONDUCTOR_LOCAL_RUN"
+"""The variable with which `koncli local run` says where it releases the leases of ended pods: `etl,dwh <its Redis>`."""
+LOCAL_CONTAINER: Final = "KONDUCTOR_LOCAL_CONTAINER"
+"""The variable in which `koncli local run` gives a container what `container_start` returns."""
 MOUNTINFO: Final = "/proc/self/mountinfo"
 _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})(?:/|$)")
 """Matches the pod's uid in a path on the node."""
@@ -161,6 +165,8 @@ def _mounted_pod_uid(mountinfo: str) -> str:
 
 def container_start() -> str:
     """Return the name of this process's container and the ID of its start, as `app:3f1c2f9e`; outside pods ""."""
+    if local_start := os.environ.get(LOCAL_CONTAINER):
+        return local_start
     match = re.search(_TERMINATION_LOG, read(MOUNTINFO))
     return f"{match[1]}:{match[2]}" if match else ""
 

@@ -6,8 +6,9 @@
 -- - `<object>:acquires:<holder>`: member -> its end.
 -- - `<object>:clients:<holder>`: client, end and member on three lines, all with the score 0, so that they sort as
 --   text.
--- Both have the same acquires with the same ends. They count only while the lease's hash has `listed`, because earlier
--- releases leave them behind. `lease` is the table that `membership.read` returns, with its `object` and `holder`.
+-- Both have the same acquires with the same ends. They count only while the lease's hash has `listed`: a lease that has
+-- ended in a format before 5 has left them behind. `lease` is the table that `membership.read` returns, with its
+-- `object` and `holder`.
 --
 -- A member's name is '<uid> <node> <client>/<ID of the acquire> <pod>'. `client_of` returns it without slash and ID.
 -- An end is a time in ms, or math.huge for never. The global `end_of` makes a score of it, and `score_of` reads one.

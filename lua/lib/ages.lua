@@ -11,7 +11,6 @@
 
 --@import competitors: competitors
 --@import enqueue: leader_of
---@import legacy: legacy
 --@import names: is_parked
 --@import newest: newest
 --@import requests: read_request
@@ -47,11 +46,11 @@ end
 local function time_of_request(request, items, waits_since)
   local time = waits_since or newest_time(items)
   -- A whole second would be taken for the time of a Job, which Kubernetes has only in seconds.
-  if legacy.is_from_kubernetes(time) then
+  if newest.is_from_kubernetes(time) then
     time = time + 1
   end
   if request.work ~= '' then
-    -- A pod keeps the time of its first request. Its containers with release 0.2.0 look for that in this Redis key.
+    -- A pod keeps the time of its first request, also without a record of it as a competitor. Format 4 has none.
     local object, topic = items[1].object, 'asked/' .. request.work
     time = tonumber(recall(object, topic) or '') or time
     call('SET', memory_key(object, topic), text(time), 'PX', POD_MEMORY)
@@ -93,14 +92,7 @@ local function time_of_hold(request, items)
     end
   end
   local recorded = dated_record(continued, request.work)
-  local time = recorded and recorded.time or request.time
-  for _, item in ipairs(items) do
-    local latest = newest.of(item.object)
-    if latest.holder == request.holder then -- release 0.2.0 may have dated the hold by another of its Jobs
-      time = math.max(time, latest.time)
-    end
-  end
-  return time
+  return recorded and recorded.time or request.time
 end
 
 -- Notes in the name of which hold the controller asks for an unscheduled pod of a Job or task: see `is_own_work`.

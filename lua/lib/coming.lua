@@ -8,7 +8,6 @@
 -- Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
 -- The parameter `counted` is the Redis key of the zset of what has arrived or is done.
 
---@import legacy: legacy
 --@import notes: notes
 --@import participants: participants
 --@export coming
@@ -20,6 +19,12 @@ local SHOWN = 100 -- participants that a status or a message considers
 -- True if a field of a failure is true. Its JSON is flat and compact, and decoding thousands would be slow.
 local function has_flag(json, field)
   return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+end
+
+-- Returns the stored form of `count`, the arrivals that a failed participant will not make, which is given as text. A
+-- leading zero says that the failure may be repaired, and so does not fail the barrier or wait group.
+function coming.lost_text(count, is_final)
+  return is_final and count or '0' .. count
 end
 
 -- Returns the failure of a participant as a table, or nil:
@@ -36,8 +41,9 @@ function coming.failure(object, id)
     return nil
   end
   local is_superseded = has_flag(json, 'is_superseded') or has_flag(json, 'follows_superseded')
+  local is_final = string.sub(lost, 1, 1) ~= '0'
   return {
-    at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
+    at = tonumber(at), lost = tonumber(lost), is_final = is_final, sentence = sentence, json = json,
     needs_action = not is_superseded,
   }
 end

@@ -9,7 +9,7 @@
 -- A request's *competitor* is the hold, Job, task or pod for which it asks, and its `time` says how new that is.
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- `newest.of(object)` returns the `time`, `work` and `holder` of the mutex's newest request. Its `stops` is the token
--- of the lease that was asked to stop, or `legacy.deferred_stop` of that token while the lease is still to be asked.
+-- of the lease that was asked to stop, or `newest.deferred_stop` of that token while the lease is still to be asked.
 -- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
 --@import ages: ages
@@ -17,7 +17,6 @@
 --@import enqueue: conflict_fields, leave_queues
 --@import holds: holds
 --@import journal: record, wake
---@import legacy: legacy
 --@import membership: membership
 --@import names: request_key
 --@import newest: newest
@@ -122,24 +121,16 @@ end
 
 -- Returns the requests that wait for a mutex, and removes those that have ended or lost from its entrants.
 local function waiting_requests(object)
-  local ids = members(entrants_key(object), 0, LONGEST_ARGS)
-  -- The requests of release 0.2.0 are only in the queue. Others may be listed twice now.
-  for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-    local id = call('HGET', object.waiting, holder)
-    if id then
-      ids[#ids + 1] = id
+  local requests = {}
+  for _, id in ipairs(members(entrants_key(object), 0, LONGEST_ARGS)) do
+    if not may_go_on() then
+      break
     end
-  end
-  local requests, is_read = {}, {}
-  for _, id in ipairs(ids) do
-    if not is_read[id] and may_go_on() then
-      local request = read_request(id)
-      if request and not request.winner then
-        requests[#requests + 1] = request
-      else
-        call('ZREM', entrants_key(object), id)
-      end
-      is_read[id] = true
+    local request = read_request(id)
+    if request and not request.winner then
+      requests[#requests + 1] = request
+    else
+      call('ZREM', entrants_key(object), id)
     end
   end
   return requests
@@ -153,23 +144,26 @@ end
 
 -- Under Replace, asks a holder that is older than the newest request to stop. Its hold ends, so that no pod follows.
 -- That waits until no pause is in force, and the caller (`is_wanted`) or another request wants the mutex.
+-- Returns true if it has ended a hold, which frees the mutex at once if the hold has no pod.
 local function stop_outdated_holder(object, is_wanted)
   if object.conflict ~= 'Replace' or object.pause then
-    return
+    return false
   end
   local lease = holding_lease(object)
   if not lease then
-    return
+    return false
   end
   local latest = newest.of(object)
-  local is_still_to_be_asked = latest.stops == legacy.deferred_stop(lease.token)
+  local is_still_to_be_asked = latest.stops == newest.deferred_stop(lease.token)
   if is_still_to_be_asked and (is_wanted or #waiting_requests(object) > 0) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
     if lease.is_hold then
       holds.supersede(object, lease.holder)
+      return true
     end
   end
+  return false
 end
 
 -- Ends the waiting requests that lose at a mutex, and tells them to ask again. Returns true if there were any.
@@ -179,9 +173,7 @@ local function dismiss_losers(object)
     local winner = winner_over(object, request)
     if winner and may_go_on() then
       leave_queues(request)
-      if request.competitor then -- a client of release 0.2.0 has none, and records its loss when it asks again
-        record_loss(object, request, winner)
-      end
+      record_loss(object, request, winner)
       wake(request.id, 'look')
       wake_followers(request.id) -- the holder's further requests, which wait behind this one
       has_loser = true
@@ -191,15 +183,16 @@ local function dismiss_losers(object)
 end
 
 -- Asks an outdated holder to stop and, if the newest request has changed, ends the waiting requests that lose.
--- `is_wanted` says that the caller wants the mutex. Returns true if a waiter has lost, and so has left its queues.
+-- `is_wanted` says that the caller wants the mutex. Returns true if others may now have their turn, because a hold
+-- has ended, or a waiter has lost and left its queues.
 function conflicts.review(object, is_wanted)
-  stop_outdated_holder(object, is_wanted)
+  local has_ended_hold = stop_outdated_holder(object, is_wanted)
   if not object.needs_review then -- the functions below set this when they change the newest request
-    return false
+    return has_ended_hold
   end
   local has_loser = dismiss_losers(object)
   object.needs_review = false
-  return has_loser
+  return has_ended_hold or has_loser
 end
 
 -- Notes that a request has got a mutex. It becomes the newest request if it is newer, and with Skip in any case.
@@ -223,11 +216,17 @@ local function note_if_newest(object, request)
   if object.conflict ~= 'Skip' and request.time > former.time then
     local stops = former.stops
     if lease and lease.token ~= former.stops and newest.is_before(former.time, request.time) then
-      stops = legacy.deferred_stop(lease.token)
+      stops = newest.deferred_stop(lease.token)
     end
     newest.put(object, request, stops)
     object.needs_review = true
   end
+end
+
+-- Lists a waiting request at a mutex with `onConflict`. A newer request ends only those that are listed.
+function conflicts.keep_entrant(object, request)
+  call('ZADD', entrants_key(object), text(NOW), request.id)
+  call('PEXPIRE', entrants_key(object), WEEK)
 end
 
 -- Lets the caller's request, which has not lost, compete at each of its mutexes with `onConflict`.
@@ -240,7 +239,6 @@ function conflicts.enter(request)
       call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
     conflicts.review(object, request.time > 0) -- a request with the time 0 only queues, and stops no holder
-    call('ZADD', entrants_key(object), text(NOW), request.id)
-    call('PEXPIRE', entrants_key(object), WEEK)
+    conflicts.keep_entrant(object, request)
   end
 end

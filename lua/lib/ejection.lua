@@ -4,6 +4,7 @@
 -- `entry_of` returns the name under which an object lists a request. The message 'look' tells a waiter to ask again.
 -- `may_go_on` is false once the call has used up its budget of loop iterations, which keeps it from blocking Redis.
 
+--@import enqueue: leave_queues
 --@import journal: record, set, wake
 --@import names: guest_of
 --@import permits: entry_of, is_too_large, object_named
@@ -15,18 +16,10 @@ local BATCH = 500 -- waiters that are read at once
 -- True if a request must leave this queue and ask again, although it may get its permits. It then returns to its place.
 local function must_ask_again(object, request)
   -- The mutex has got an `onConflict`, which has not judged the request yet: that would have given it a `competitor`.
-  -- A request without `format` is from a client of an earlier release, and stays.
-  local is_unjudged = object.conflict and request.format and not request.competitor
+  local is_unjudged = object.conflict and not request.competitor
   -- The object was just created. While it was missing, a request for several objects has left the queues of the others.
   local must_rejoin_others = object.is_new and #request.items > 1
   return is_unjudged or must_rejoin_others
-end
-
-local function leave_all_queues(request)
-  for _, item in ipairs(request.items) do
-    local object = object_named(item.id)
-    leave_queue(object, entry_of(object, request))
-  end
 end
 
 -- Ejects a request that exceeds a lowered limit of an object, and returns true if so. Its next call gets the reason.
@@ -34,7 +27,7 @@ local function eject_if_too_large(object, holder, request)
   for _, item in ipairs(request.items) do
     if item.id == object.id then
       if is_too_large(object, item.permits) then
-        leave_all_queues(request)
+        leave_queues(request)
         record(object, 'ejected', holder, '', text(item.permits), '')
         wake(request.id, 'look')
         return true

@@ -21,7 +21,8 @@
 --@export await_creation, challenge, drop_outdated, follow, join_queues, keep_request, leader_of, leave_queues
 --@export conflict_fields, pass_place, use_reservation
 
-local FORMAT = '4' -- the version of a stored request
+-- The value of a request's field `format`. Only the previous release reads it, and cancels a wait for slots without it.
+local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 
 -- Removes a request from the queues of all its objects. Its hash stays.

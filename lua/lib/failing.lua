@@ -17,6 +17,7 @@
 -- `object.state` has the fields of the latch's hash, and `change` sets one.
 
 --@import journal: record
+--@import keys: MENTIONS
 --@import latch: change, publish_state, save_and_announce, stored_reply
 --@import latch_lifecycle: load_latch
 --@import listeners: end_waits
@@ -63,7 +64,7 @@ function failing.note_superseded(object, is_superseded)
 end
 
 -- True if the spec has `onFailure: Fail`: the latch fails as soon as it cannot open any more. For a key this reads the
--- parent, because a key that an earlier release has made lacks the field.
+-- parent, because a key in format 2 lacks the field.
 function failing.has_fail_policy(object)
   return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
 end
@@ -71,16 +72,16 @@ end
 -- Loads the latch, and runs `act(object, kind)`, which returns a reply code. A retry of the request with the id
 -- `request` gets the same code, and `act` does not run. Returns the reply: code, next_change_ms, phase, reason.
 function failing.run_once(request, use, act)
-  local object, kind = failing.load(use)
+  local code, first_phase = unpack(stored_reply(request) or {})
+  local is_retry = code ~= nil
+  local object, kind = failing.load(is_retry and MENTIONS or use) -- with MENTIONS, a missing key stays missing
   if not object.epoch then -- the latch does not exist
-    return {ABSENT, -1, '', ''}
+    return {code or ABSENT, -1, first_phase or '', ''}
   end
-  local first_reply = stored_reply(object, request)
-  local code = first_reply and first_reply[1]
-  if not code then
+  if not is_retry then
     code = act(object, kind)
+    remember(object, request, code .. ' ' .. object.state.phase)
   end
-  remember(object, request, code)
   save_and_announce(object)
   local phase = object.state.phase
   local reason = phase == 'Failed' and object.state.reason

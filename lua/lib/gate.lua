@@ -108,7 +108,7 @@ end
 
 -- Stores the verdict Open or Failed as of `moment`, which is text. No later evaluation changes it.
 local function store_verdict(object, verdict, moment, reason)
-  clear_fields(object, DECISION) -- a reset by an earlier release leaves the fields that it does not know
+  clear_fields(object, DECISION) -- a gate that was reset in an earlier format may still have some of them
   change(object, 'verdict', verdict)
   change(object, verdict == 'Open' and 'opened' or 'failed', moment)
   change(object, 'reason', reason)
@@ -153,8 +153,8 @@ end
 local function follow_parent(object)
   local parent = parent_fields(object)
   local revised_at, moved_at = tonumber(parent.revised) or 0, tonumber(parent.moved) or 0
-  -- The key has not seen the changes from this moment on. One that an earlier release has created lacks `revised`, so
-  -- its creation counts too.
+  -- The key has not seen the changes from this moment on. A key in a format before 6 lacks `revised`, so its creation
+  -- counts too.
   local unseen_from = math.max(number(object, 'revised') + 1, number(object, 'created'))
   if moved_at >= unseen_from then
     discard_verdict(object, revised_at, 'in another cluster')

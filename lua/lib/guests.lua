@@ -5,27 +5,18 @@
 -- While that string is missing, no guest counts as uninvited.
 
 --@import names: guest_of, guests_key
---@export copy_pod, is_uninvited, pod_fields
+--@export is_uninvited, pod_fields
 
 local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
 local CHARACTERS_PER_STEP = 5000
 
--- Returns the fields of a lease or request that have the name and the uid of its pod. A guest's are others: controllers
--- of earlier releases would look for that pod in the object's namespace, not find it, and end its lease.
+-- Returns the fields of a lease or request that have the name and the uid of its pod. A guest's are others: in the
+-- stored format, `pod` and `uid` always name a pod of the object's own namespace.
 local function pod_fields(holder)
   if guest_of(holder) then
     return 'guestpod', 'guestuid'
   end
   return 'pod', 'uid'
-end
-
--- Copies a guest's pod from the hash of its request to that of its lease. Functions of earlier releases grant without
--- the pod.
-local function copy_pod(request_hash, lease_hash)
-  local pod, uid = unpack(call('HMGET', request_hash, 'guestpod', 'guestuid'))
-  if pod and uid and uid ~= '' then
-    call('HSET', lease_hash, 'guestpod', pod, 'guestuid', uid)
-  end
 end
 
 -- Returns the invited namespaces as ' team-a team-b ', or false if the list is missing or unusable.

@@ -5,7 +5,7 @@
 -- - `<object>:holds`, the *index*: a zset of up to MOST_RECORDS records of an object, in the order of `index_score`.
 --   All keys of a keyed object, such as `orders` in `mutex/table/orders`, share one index.
 -- - `<namespace>:holds`, a zset of the *tracked* holds: each from its grant until its Job or barrier has ended. The
---   controller renews and ends those holds, and release 0.2.0 knows only this list. `hold.seen` is the score.
+--   controller renews and ends those holds, and format 4 has only this list. `hold.seen` is the score.
 --
 -- A record grants nothing, and may be outdated: a lease can end, and another begin, in functions that know nothing of
 -- holds. `load` brings it up to date. After that, a hold is `active` exactly if its holder has a live lease with
@@ -16,7 +16,6 @@
 
 --@import hold_pods: hold_pods
 --@import journal: HISTORY_LENGTH
---@import legacy: legacy
 --@import membership: membership
 --@import names: hold_key, holds_key, meta_of, split_id
 --@import permits: lifecycle, object_named
@@ -253,12 +252,23 @@ local function may_be_overtaken(hold)
   return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
 end
 
+-- Returns the score, among the tracked holds, of a hold that is superseded now: the time with a minus sign. A hold is
+-- *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of other work.
+function hold_records.superseded_score()
+  return -NOW
+end
+
+-- Returns when a tracked hold with this score was last held, and whether it is superseded.
+function hold_records.read_score(score)
+  return math.abs(score), score < 0
+end
+
 -- Derives the state of a hold from its lease, and from whether the controller tracks it.
 local function update_state(hold)
   local is_held = hold.lease and hold.lease.is_hold
   local is_tracked = hold.seen
 
-  -- 0.2.0, which keeps no records, has begun the hold, or its record is lost. So its earlier pods are not known.
+  -- The hold has begun in format 4, which has no records, or its record is lost. So its earlier pods are not known.
   local has_unrecorded_lease = is_held and hold.token ~= hold.lease.token
   local lacks_record = is_tracked and not hold.token
   if has_unrecorded_lease or lacks_record then
@@ -270,11 +280,11 @@ local function update_state(hold)
     hold_records.activate(hold)
   elseif is_tracked then
     -- Its Job or barrier has not ended, but its lease has.
-    local last_held_at, is_superseded = legacy.read_hold_score(hold.seen)
+    local last_held_at, is_superseded = hold_records.read_score(hold.seen)
     hold.state = is_superseded and 'superseded' or 'lost'
     hold.ended = hold.ended or text(last_held_at)
   elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then
-    -- A controller of 0.2.0 has ended it, and has left the record as it was.
+    -- It has ended in format 4, where an end only removes it from the tracked holds, and leaves its record as it was.
     hold.state, hold.outcome = 'finished', 'Unknown'
     hold.ended = hold.ended or text(NOW)
     hold.overtakenby = nil
@@ -286,7 +296,7 @@ local function superseded_at(hold)
   if not hold.seen then
     return tonumber(hold.ended)
   end
-  local moment = legacy.read_hold_score(hold.seen)
+  local moment = hold_records.read_score(hold.seen)
   return moment
 end
 
@@ -394,7 +404,7 @@ function hold_records.restore(hold)
     return
   end
   if hold.state == 'superseded' then
-    hold_records.track(hold, legacy.superseded_score())
+    hold_records.track(hold, hold_records.superseded_score())
   else
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end

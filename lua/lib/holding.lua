@@ -21,6 +21,7 @@
 --@import newest: newest
 --@import permits: end_lease, entry_of, fits, is_too_large
 --@import requests: confirm
+--@import scripts: scripts
 --@export first_item, is_of_predecessor, keep_all, lease_of
 
 -- Returns the object of the first item that passes a test, or nil.
@@ -99,6 +100,9 @@ end
 -- Returns the other clients that hold a lease of the request's holder alone, one on each line, or nil. They may be
 -- processes that were killed. Only the asking client can tell that, and then asks again with `request.ended`.
 local function predecessors_of(request)
+  if scripts.is_script(request) then
+    return scripts.rivals_of(request)
+  end
   local client = client_of(request.member)
   local is_single_acquire = client ~= request.member -- and not a whole pod or client
   if request.ended or not is_single_acquire then
@@ -241,6 +245,9 @@ local function keep_one(request, item)
     local is_new_client = membership.renew(lease, request.member, moment_for(request, object))
     if is_new_client then
       record(object, 'joined', request.holder, lease.token, '', request.pod)
+    end
+    if scripts.is_script(request) then
+      scripts.remove_ended(request, lease)
     end
   end
   membership.set(lease, 'ttl', text(lease.ttl))

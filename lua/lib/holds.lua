@@ -21,7 +21,6 @@
 --@import hold_pods: hold_pods
 --@import hold_records: hold_records
 --@import journal: record
---@import legacy: legacy
 --@import member_lists: member_name
 --@import membership: membership
 --@import names: holds_key
@@ -77,7 +76,7 @@ function holds.supersede(object, holder, run)
   hold.token = hold.token or '0' -- it may never have had a lease
   hold.run = hold.run or run
   -- The controller tracks it until its Job or barrier ends, so that its later pods are superseded too.
-  hold_records.track(hold, legacy.superseded_score()) -- sets `hold.seen` to minus NOW
+  hold_records.track(hold, hold_records.superseded_score()) -- sets `hold.seen` to minus NOW
   hold_records.save(hold)
 end
 
@@ -137,7 +136,7 @@ local function needs_rerun(hold, request)
   if hold.state == 'active' or not is_tracked then
     return false
   end
-  local last_held_at = legacy.read_hold_score(hold.seen)
+  local last_held_at = hold_records.read_score(hold.seen)
   return last_held_at >= request.rerun_at
 end
 

@@ -86,7 +86,7 @@ end
 
 -- Appends an event to the second stream of a keyed object, in which the leases of its keys outlive the keys. `object`
 -- is the keyed object or one of its keys; `record` describes the other parameters. The stream has a TTL, because
--- earlier releases leave it behind when they delete the object.
+-- an object that was deleted in a format before 5 has left it behind.
 local function record_in_keyed_history(object, kind, holder, token, permits, detail, more)
   local keyed_meta = object.parent or object.meta
   local history = keyed_meta .. ':history'

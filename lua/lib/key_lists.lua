@@ -1,12 +1,13 @@
 -- The lists that a keyed object, the *parent*, has of its keys, such as `orders` of `mutex/table/orders`. Keeps the
 -- zsets `<parent>:keys`, `<parent>:busy` and `<parent>:ends`, which expire with the last key, and the parent's field
 -- `newest`, the key that was made last. For each key it keeps the zset `<object>:wanted` and the field `wanted`.
+-- lib/lasting_keys describes the zset `<parent>:lasting`, of the keys that do not expire.
 --
 -- - The lists may lag: a key stays in `keys` after Redis has expired it, and in `busy` after its use has ended by
 --   itself, until `make_room` or `sweep` removes it.
 -- - At the limit, an idle key with permits makes room, but never one with a live lease, a waiter or a pause, or a Once
 --   that is done or has failed. The parent's `token` is then at least that key's last token, and every new key
---   continues above the parent's token. Keys of latches never make room.
+--   continues above the parent's token. Keys of latches, and lasting keys, never make room.
 --
 -- A *latch* is a barrier, wait group or gate. A *successor* is a custom resource that replaces one of the same name.
 -- The parameters `parent` and `meta` are the Redis keys of the hashes of a parent and of a key. A *moment* is a time in
@@ -18,8 +19,8 @@
 --@export key_lists
 
 local KEYS_LIMIT = 10000
--- The limit for the kinds in OPENS, whose keys keep their results for a week by default, and make no room. A key may
--- last a quarter longer, so a pipeline that runs once a minute needs 12,600.
+-- The limit for the kinds in OPENS, whose keys keep their results for at least a week by default, and make no room. A
+-- key may last a quarter longer, so a pipeline that runs once a minute needs 12,600.
 local RUNS_LIMIT = 20000
 local OPENS = {barrier = true, waitgroup = true, gate = true, once = true}
 local ENDLESS_BATCH = 100
@@ -45,6 +46,13 @@ local function ends_key(parent)
   return parent .. ':ends'
 end
 
+-- The zset of the keys that do not expire, with the moment of their last use. It has no TTL while the parent exists.
+local function lasting_key(parent)
+  return parent .. ':lasting'
+end
+
+key_lists.keys_key, key_lists.ends_key, key_lists.lasting_key = keys_key, ends_key, lasting_key
+
 -- The zset of the requests for several objects that name a key, in whichever queue they stand. Each has the moment at
 -- which its heartbeat is overdue.
 local function wanted_key(object)
@@ -66,6 +74,15 @@ local function end_at(key, moment)
   end
 end
 
+-- Lets several Redis keys expire at a moment, or never for math.huge.
+local function end_parts(parts, moment)
+  for _, part in ipairs(parts) do
+    end_at(part, moment)
+  end
+end
+
+key_lists.end_parts = end_parts
+
 -- Lets the three lists of a parent expire at a moment.
 local function end_lists(parent, moment)
   end_at(keys_key(parent), moment)
@@ -78,32 +95,32 @@ local function end_with_last_key(parent)
   end_lists(parent, last_score(keys_key(parent)))
 end
 
--- Keeps the lists of a deleted object for a minute. A successor needs them to show the leases of the keys in its
+-- Keeps the lists of a deleted object until a moment. A successor needs them to show the leases of the keys in its
 -- status, and only the leases in the status can be restored after a loss of data.
-function key_lists.leave(parent)
-  end_lists(parent, NOW + MEMORY_TTL)
+function key_lists.leave(parent, moment)
+  end_lists(parent, moment)
+  end_at(lasting_key(parent), moment)
 end
 
--- Undoes `leave`, for the successor.
-key_lists.take_over = end_with_last_key
+-- Also undoes `leave`, for the successor.
+key_lists.end_with_last_key = end_with_last_key
 
 function key_lists.clear(parent)
-  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent))
+  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent))
 end
 
 function key_lists.remove(parent, key)
   call('ZREM', keys_key(parent), key)
   call('ZREM', busy_key(parent), key)
   call('ZREM', ends_key(parent), key)
+  call('ZREM', lasting_key(parent), key)
   end_with_last_key(parent)
 end
 
 -- Lets the Redis keys `parts` of a key expire at a moment, and lists the key until then. `note_use` must follow: it
 -- finds `is_relisted`, and renews the TTLs of the lists.
 function key_lists.keep_until(object, moment, parts)
-  for _, part in ipairs(parts) do
-    end_at(part, moment)
-  end
+  end_parts(parts, moment)
   try('ZADD', keys_key(object.parent), end_of(moment), object.key)
   object.is_relisted = true
 end
@@ -234,7 +251,7 @@ local function evict_one(object)
     end
     call('ZREM', ends_list, key) -- it must stay, so the next round tries another key
   end
-  -- Keys that an earlier release has used last are only in the list of all keys.
+  -- Keys in format 2 are only in the list of all keys.
   for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
     if evict(object, key) then
       return true
@@ -255,15 +272,14 @@ local function unlist_expired(parent)
   until #expired_keys == 0 or STEPS < 0
 end
 
--- Finds room for the new key `object`; false if there is none.
-function key_lists.make_room(object)
+-- Finds room for the new key `object`; false if there is none. Only with `may_evict` does an idle key make room.
+function key_lists.make_room(object, may_evict)
   local parent = object.parent
   local kind_name = string.match(object.id, '^%a+')
   local limit = OPENS[kind_name] and RUNS_LIMIT or KEYS_LIMIT
   local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= limit
   if is_full then
-    -- Keys of latches remember arrivals and verdicts, so only keys with permits, which have `leases`, are removed.
-    local has_made_room = object.leases and evict_one(object)
+    local has_made_room = may_evict and evict_one(object)
     if not has_made_room then
       return false
     end
@@ -278,6 +294,50 @@ function key_lists.make_room(object)
   return true
 end
 
+-- Returns the key at a rank of a sorted set, counted from the highest score, and its score; or nil past the end.
+local function key_at(zset, rank)
+  local key, score = unpack(weigh(call('ZRANGE', zset, rank, rank, 'REV', 'WITHSCORES')))
+  return key, score and score_of(score)
+end
+
+-- Returns how many of the `count` keys that were used last are lasting keys, by bisection. Any other key expires
+-- `lifetime` ms after its use.
+local function lasting_among_latest(parent, count, lifetime)
+  local least, most = 0, math.min(count, call('ZCARD', lasting_key(parent)))
+  while least < most do
+    local middle = math.ceil((least + most) / 2)
+    local _, used_at = key_at(lasting_key(parent), middle - 1)
+    local later_count = call('ZCOUNT', keys_key(parent), '(' .. end_of(used_at + lifetime), '(+inf')
+    if middle + later_count <= count then
+      least = middle
+    else
+      most = middle - 1
+    end
+  end
+  return least
+end
+
+-- Returns up to `limit` of the keys that were used last, from a rank on, for a parent with lasting keys. The list of
+-- all keys has those with equal scores, so their order comes from their own list, and the two are merged.
+local function merged_page(parent, rank, limit)
+  local lifetime = math.floor((tonumber(call('HGET', parent, 'keyttl')) or 0) * 1.25) -- lib/key_ttls adds a quarter
+  local lasting_rank = lasting_among_latest(parent, rank, lifetime)
+  local expiring_rank = call('ZCOUNT', keys_key(parent), '+inf', '+inf') + rank - lasting_rank
+  local page = {}
+  while #page < limit do
+    local lasting, used_at = key_at(lasting_key(parent), lasting_rank)
+    local expiring, expiry = key_at(keys_key(parent), expiring_rank)
+    if lasting and (not expiring or used_at + lifetime >= expiry) then
+      page[#page + 1], lasting_rank = lasting, lasting_rank + 1
+    elseif expiring then
+      page[#page + 1], expiring_rank = expiring, expiring_rank + 1
+    else
+      break
+    end
+  end
+  return page
+end
+
 -- Returns up to `limit` keys from a rank on: with `of_busy` the busiest, and otherwise those that were used last.
 -- Returns none while the list of busy keys is not up to date.
 function key_lists.page(parent, of_busy, rank, limit)
@@ -285,6 +345,9 @@ function key_lists.page(parent, of_busy, rank, limit)
     return {}
   end
   end_with_last_key(parent)
+  if not of_busy and call('ZCARD', lasting_key(parent)) > 0 then
+    return merged_page(parent, rank, limit)
+  end
   local list = of_busy and busy_key(parent) or keys_key(parent)
   return members(list, rank, limit, 'REV')
 end
@@ -330,17 +393,23 @@ local function end_leases(meta, holders)
 end
 
 -- Gives a TTL to a key that had none. Its leases may go on under a successor, so the key lasts, and stays listed, until
--- they have expired.
+-- a minute after they have expired and its pause is over. `keep_paused` looks after a pause without an end, and
+-- lib/lasting_keys after a key that must not expire.
 local function end_key(parent, key, meta)
-  local last_expiry = math.max(NOW, last_score(meta .. ':leases'))
-  for _, part in ipairs(PARTS) do
-    call('PEXPIREAT', meta .. part, text(last_expiry + WAITER_TTL))
+  local needed_until = math.max(NOW, last_score(meta .. ':leases'))
+  local pause_end = end_of_pause(call('HGET', meta, 'paused'))
+  if pause_end and pause_end < math.huge then
+    needed_until = math.max(needed_until, pause_end)
   end
-  call('ZADD', keys_key(parent), text(last_expiry), key)
+  local expiry = text(needed_until + WAITER_TTL)
+  for _, part in ipairs(PARTS) do
+    call('PEXPIREAT', meta .. part, expiry)
+  end
+  call('ZADD', keys_key(parent), expiry, key)
 end
 
--- Ends the leases without an end of all keys: these would stay for ever once their object has ended. Returns false if
--- there are more than one call may end.
+-- Ends the leases without an end of all keys, and gives the lasting keys a TTL: both would stay for ever once their
+-- object has ended. Returns false if there are more than one call may end.
 function key_lists.end_endless(object)
   repeat
     -- A key stays among these until it has no lease without an end left, and `end_key` has given it a TTL.
@@ -352,6 +421,7 @@ function key_lists.end_endless(object)
         end_leases(meta, holders)
       else
         end_key(object.meta, key, meta)
+        STEPS = STEPS - #PARTS -- a command for each
       end
       STEPS = STEPS - #holders
       if not may_go_on() then

@@ -1,21 +1,22 @@
 -- Lets the keys of a keyed lock or semaphore expire when they are unused. A *key* is one independent copy of a keyed
 -- object, its *parent*: `mutex/table/orders` is a key of `mutex/table`. It lives in several Redis keys, which all get
--- the same TTL: the spec's keyTTL, but at least as long as the key is in use.
+-- the same TTL: the spec's keyTTL, but at least as long as the key is in use. Only the hash of a *lasting* key gets
+-- none: see lib/lasting_keys.
 --
 -- Keeps the field `kept` of the key's hash. These fields of the opened key, `object`, matter here:
 --   keyttl     for how many ms an unused key is kept
---   kept       the moment at which its Redis keys expire, or 0
+--   kept       the moment at which its hash expires, or 0
 --   wanted     until when a request for several objects needs the key, even from the queue of another object; or 0
 --   count      the number of its leases
 --   waiters    the number of its waiters
 --   own_pause  its pause, if it has one, with the moment `ends`
---   count      the number of its leases
 --   span       the longest TTL that this call has given one of its leases, or nil
 -- A *moment* is a time in ms since 1970, and math.huge means never.
 
 --@import journal: set
 --@import key_lists: key_lists
 --@import keys: keys
+--@import lasting_keys: lasting_keys
 --@export conclude_key
 
 -- Added to the number of users of a key that never expires, which puts it first among the parent's busy keys.
@@ -54,12 +55,14 @@ end
 -- Lets all Redis keys of a key expire after keyTTL, but not before `needed_until`. They are kept `margin` ms longer
 -- than that, so that most calls need not renew them.
 local function renew_ttls(object, needed_until, margin)
-  object.kept = math.max(NOW + object.keyttl, needed_until) + margin
+  local expiry = math.max(NOW + object.keyttl, needed_until) + margin
+  key_lists.end_parts({
+    object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events, object.meta .. ':saved',
+  }, expiry)
+  object.kept = lasting_keys.includes(object) and math.huge or expiry
   set(object, 'kept', end_of(object.kept))
-  key_lists.keep_until(object, object.kept, {
-    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
-    object.meta .. ':saved',
-  })
+  key_lists.keep_until(object, object.kept, {object.meta})
+  lasting_keys.note_use(object, math.max(NOW, needed_until))
   -- The parent records the longest TTL of any lease. After a loss of data, holders may work for that long.
   keys.note_longest(object, object.span or 0)
 end
@@ -84,7 +87,7 @@ end
 local function conclude_key(object, holders)
   local ends, needed_until = used_until(object)
   local margin = object.keyttl / 4
-  if needs_new_ttls(object, needed_until, margin) then
+  if lasting_keys.includes(object) or needs_new_ttls(object, needed_until, margin) then
     renew_ttls(object, needed_until, margin)
   elseif holders == 1 then
     -- The only lease may be new. Redis deletes an empty sorted set, so the set of leases is then new too, without TTL.

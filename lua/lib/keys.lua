@@ -14,6 +14,7 @@
 
 --@import journal: broadcast, save, set, wake
 --@import key_lists: key_lists
+--@import lasting_keys: lasting_keys
 --@import names: awaited_key, index_key, meta_of, split_id
 --@import records: records
 --@export MAKES, MENTIONS, USES, keys
@@ -78,14 +79,17 @@ function keys.adapt(object, spec)
     keys.renew_version(object)
   elseif object.keyed then
     keys.end_all(object)
-    call('HDEL', object.meta, 'keyed', 'keyttl')
+    call('HDEL', object.meta, 'keyed', 'keyttl', 'defaultkeyttl')
     object.keyed, object.fields.keyed = false, nil
   end
 end
 
--- Counts a new key. Refuses the call if the parent has as many keys as it may, and none of them is idle.
+-- Counts a new key. Refuses the call if the parent has as many keys as it may, and none of them can make room.
 local function count_key(object)
-  if not key_lists.make_room(object) then
+  -- Keys of latches remember arrivals and verdicts, so only keys with permits, which have `leases`, are removed. A new
+  -- key counts as lasting only at a mutex, all of whose keys then last.
+  local may_evict = object.leases and not lasting_keys.includes(object)
+  if not key_lists.make_room(object, may_evict) then
     refuse(object, 'KEYLIMIT', object.parent_id)
   end
 end
@@ -105,8 +109,8 @@ local function inherited_spec(object, fields)
   return spec
 end
 
--- True unless a key with permits lacks a part of its parent's spec. Earlier releases copy only the fields they know.
--- `features` has the spec's optional fields.
+-- True unless a key with permits lacks a part of its parent's spec. A key in an earlier format has copied only the
+-- fields of that format. `features` has the spec's optional fields.
 local function has_whole_spec(object, fields)
   local parent = object.inherited
   if not parent then
@@ -210,16 +214,30 @@ function keys.follow(object, use, kind)
   end
 end
 
--- Raises the parent's `reach` to `span`, the TTL of a lease of a key, if that is longer than the TTL of the spec.
--- After a loss of data, holders may work for that long. `score_of` and `end_of` convert between '+inf' and math.huge.
+-- Raises the field `reach` in the hash `parent` to `span`, the TTL of a lease of a key. After a loss of data, holders
+-- may work for that long. `score_of` and `end_of` convert between '+inf' and math.huge.
+local function raise_reach(parent, span)
+  local reach = score_of(call('HGET', parent, 'reach') or '0')
+  if span > reach then
+    try('HSET', parent, 'reach', end_of(span))
+  end
+end
+
+-- Notes in a key's parent that a lease has the TTL `span`, if that is longer than the TTL of the spec.
 function keys.note_longest(object, span)
-  local exceeds_spec = span > object.ttl
-  if not exceeds_spec then
+  if span > object.ttl then
+    raise_reach(object.parent, span)
+  end
+end
+
+-- Notes the TTL of a keyed object whose next spec has a shorter one, `new_ttl`. The leases of its keys keep theirs.
+function keys.note_former_ttl(object, new_ttl)
+  if new_ttl >= object.ttl then
     return
   end
-  local reach = score_of(call('HGET', object.parent, 'reach') or '0')
-  if span > reach then
-    try('HSET', object.parent, 'reach', end_of(span))
+  local _, busy_count = key_lists.counts(object.meta)
+  if busy_count > 0 then
+    raise_reach(object.meta, object.ttl)
   end
 end
 

@@ -14,7 +14,7 @@
 --@import keys: keys
 --@import listeners: drop_listener, keep_listener, listening
 --@import names: id_of, waiters_key
---@import retries: memory_key, next_epoch, recall
+--@import retries: next_epoch, recall_request
 --@export await_creation, change, clear_fields, is_parent, ms_since_opening, ms_until_next_poll, number
 --@export publish_progress, publish_state, read_latch, register_waiter, save_and_announce, start_epoch, store_name
 --@export stored_reply, unregister_waiter
@@ -237,13 +237,13 @@ local function publish_progress(object, count, target, note)
   publish_state(object, 'progress', object.state.cycle, count, target, remark)
 end
 
--- Returns the reply that was stored for a request, as a list of words, or nil unless the call is a retry.
-local function stored_reply(object, request)
-  local stored = recall(object, request)
+-- Returns the reply that was stored for a request, as a list of words, or nil unless the call is a retry. Call it
+-- before the latch is loaded, which may create a key that has ended since the first call.
+local function stored_reply(request)
+  local stored = recall_request(request)
   if not stored then
     return nil
   end
-  call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
   local reply = {}
   for word in string.gmatch(string.sub(stored, 1, LONGEST_STORED_REPLY), '%S+') do
     reply[#reply + 1] = word
@@ -270,7 +270,7 @@ end
 
 -- Notes in the parent the newest epoch, and the newest `began`, of its keys that have opened. `began` is the creation
 -- of a key's oldest Job or pod. They show whether a later run has succeeded since a key has failed. A read notes them
--- too, for the keys that the functions of an earlier release have opened.
+-- too, for the keys that have opened in a format before 6, which lacks these fields.
 local function note_success(object)
   local has_opened = object.state.phase == 'Open' or number(object, 'lastcycle') > 0
   if not has_opened then

@@ -21,13 +21,14 @@
 --@import ownership: is_foreign, is_successor
 --@import records: records
 --@import restore: read_lost, restore
---@import retries: recall, remember
+--@import retries: recall_reply, remember
 --@export define, import, latch_kind, load_latch, reset
 
--- Adds the fields that a spec leaves out, as empty ones, and returns it. Only keyed objects have a `keyttl` at all.
+-- Adds the fields that a spec leaves out, as empty ones, and returns it. Only keyed objects have a `keyttl` and
+-- a `defaultkeyttl` at all.
 local function with_all_fields(spec, kind)
   for _, field in ipairs(kind.fields) do
-    if field ~= 'keyttl' then
+    if spec.keyttl or (field ~= 'keyttl' and field ~= 'defaultkeyttl') then
       spec[field] = spec[field] or ''
     end
   end
@@ -103,11 +104,11 @@ local function definition_outcome(object, spec, owner)
   if is_successor(current_owner, owner) then -- a custom resource replaces another one of the same name
     return CREATED, 'replaced'
   end
-  local is_same_spec = not differs(object, spec)
   if is_foreign(current_owner, owner) then -- koncli or the library may not change what a custom resource owns
-    return is_same_spec and UNCHANGED or OWNED
+    spec.defaultkeyttl = nil -- the same keyTTL agrees, whichever of the two has written it
+    return differs(object, spec) and OWNED or UNCHANGED
   end
-  if is_same_spec and current_owner == owner then
+  if current_owner == owner and not differs(object, spec) then
     return UNCHANGED
   end
   if keys.changes_keyed(object, spec) then -- only a new object may gain or lose its keys
@@ -181,8 +182,9 @@ end
 local function reset(kind)
   local request, detail = unpack(ARGV, 1, 2)
   local object = load_latch(kind)
-  local remembered_epoch = recall(object, request)
+  local remembered_epoch = recall_reply(object, request)
   if remembered_epoch then -- a retry
+    save_and_announce(object) -- loading a key may have given it a new spec, and so have opened it
     return {RESET, until_moment(kind.deadline(object)), remembered_epoch}
   end
   if not object.epoch then

@@ -1,13 +1,13 @@
 -- Loads and saves the number of permits of an object that has a pause or *slots*, which are permits with names.
 --
--- During an upgrade, functions of earlier releases work on the same hash. They must not grant what they do not know:
--- - The oldest know neither pauses nor slots. So the permits of such an object are *hidden*: its field `permits` is 0,
---   and `limit` has the number. If `permits` is not 0 beside a `limit`, such a release has defined the object since,
---   and has *exposed* it: that number counts, and the slots are gone. A pause stays, but those releases have ignored it
---   until now, and its reason says so.
--- - One release knows slots, but not their pauses. So the spec is *narrowed*: `slots` and `limit` leave paused slots
---   out, and `allslots` and `alllimit` have the real values. The field `narrowed` repeats `limit` and `slots`. If it
---   differs from them, that release has written a new spec.
+-- The stored format has that number, and the slots, in one of three forms:
+-- - The permits of such an object are *hidden*: its field `permits` is 0, and `limit` has the number. The previous
+--   release looks for slots only if the hash has `limit`, and would otherwise grant a permit without a slot.
+-- - If `permits` is not 0 beside a `limit`, the object was last defined in a format before 4, which has neither pauses
+--   nor slots. Then `permits` counts, and the slots are gone. A pause stays.
+-- - With paused slots, the spec is also *narrowed*: `slots` and `limit` leave those out, and `allslots` and `alllimit`
+--   have the real values. The field `narrowed` repeats `limit` and `slots`. If it differs from them, the object was
+--   last defined in format 4, which has slots but not their pauses. Then `slots` and `limit` are the spec.
 --
 -- Keeps these fields of the object's hash, and no Redis key of its own. Once an object is opened, `object.permits` is
 -- the real number, whichever field has it.
@@ -73,7 +73,6 @@ function limits.load(object, limit, paused)
   end
   object.limit = limit
   object.is_hidden = limit and object.permits == 0
-  object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
     load_hidden(object)
   end
@@ -135,8 +134,6 @@ end
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
-  elseif object.was_exposed then
-    pauses.note_gap(object) -- tells people that an earlier release has ignored the pause
   end
   hide_or_show(object)
   if object.slots then

@@ -37,11 +37,9 @@ function max_hold.check(object, holder)
   if not limit then
     return math.huge
   end
-  local since, overdue, is_hold = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold'))
+  local since, overdue = unpack(call('HMGET', lease_key(object, holder), 'since', 'overdue'))
   local granted_at, marked_at = tonumber(since), tonumber(overdue)
-  -- A marked lease is no hold, unless functions of an earlier release have let a hold take it up. Then it is marked
-  -- again below, which ends that hold.
-  if marked_at and not is_hold then
+  if marked_at then
     return math.min(marked_at, NOW)
   elseif not granted_at then
     return math.huge
@@ -52,9 +50,14 @@ function max_hold.check(object, holder)
   return NOW
 end
 
+-- Returns until when a lease is renewed that becomes overdue at a moment.
+function max_hold.renewable_until(overdue_at)
+  return overdue_at + STOP_TIME
+end
+
 -- True if a lease has been overdue for STOP_TIME. permit_renew then refuses it, unless it ends with its pod.
 function max_hold.is_out_of_time(object, holder)
-  return max_hold.check(object, holder) + STOP_TIME <= NOW
+  return max_hold.renewable_until(max_hold.check(object, holder)) <= NOW
 end
 
 -- Returns the earliest moment at which another lease of an object can become overdue.

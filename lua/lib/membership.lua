@@ -4,11 +4,10 @@
 -- A member's name is '<uid> <node> <client>/<ID of the acquire> <pod>', where any part may be empty. Without the slash
 -- and the ID, that is the name of its *client*: see `client_of`.
 --
--- Earlier releases of Konductor know only the lease's hash, and take all acquires of a client for one member. So the
--- hash has the last end of each client, where a pod counts as a client. lib/acquires keeps *lists* of the members, once
--- the lease is `listed`.
--- The hash of a lease with one client only names that client and its pod. Once it is `shared`, it names no pod, because
--- controllers of earlier releases would end the lease with that pod.
+-- The lease's hash has the last end of each client, where a pod counts as a client. Format 4 has only that hash.
+-- lib/acquires also keeps *lists* of the members, once the lease is `listed`.
+-- The hash of a lease with one client only names that client and its pod. Once it is `shared`, it names no pod: in the
+-- stored format, a lease ends with the pod that its hash names.
 --
 -- Keeps the fields `shared`, `listed` and `member <client>` of `<object>:lease:<holder>`. Members have no permits or
 -- tokens of their own: however many there are, the lease counts once. Also keeps `<object>:did:released/<holder>`,
@@ -130,7 +129,7 @@ local function living_clients(lease)
 end
 
 -- Returns the clients that hold any lease, shared or not, each with its `name`.
-local function holding_clients(lease)
+function membership.clients(lease)
   if lease.only_client then
     return {{name = lease.only_client}}
   end
@@ -144,7 +143,7 @@ local function last_acquire_end(lease, client)
 end
 
 -- Makes the listed acquires of a client agree with the client's end in the hash, and returns that end, or nil. The two
--- differ if an earlier release or the grace period has changed the hash.
+-- differ if the grace period has changed the hash, or the client has last written it in format 4, without the lists.
 local function reconcile(lease, client)
   local ends = end_of_client(lease, client)
   local listed_end = last_acquire_end(lease, client)
@@ -187,7 +186,7 @@ local function list_acquires(lease)
   if lease.listed then
     return
   end
-  acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
+  acquires.clear(lease) -- a lease that has ended in a format before 5 has left the lists behind
   if lease.only_member then
     list_only_acquire(lease)
   else
@@ -232,8 +231,9 @@ local function listed_client_near_end(lease, earliest_end)
 end
 
 -- Returns the living client of a shared lease that ends last, or nil, and whether that is only an estimate. Only the
--- hash is certain, because the lists lack the clients of earlier releases. But a large hash is not read if the lists
--- show that the lease can keep its end. `earliest_end` is a moment until which the lease lasts even without members.
+-- hash is certain, because the lists lack the clients that are stored in format 4. But a large hash is not read if
+-- the lists show that the lease can keep its end. `earliest_end` is a moment until which the lease lasts even without
+-- members.
 local function last_client(lease, earliest_end)
   local is_large = call('HLEN', lease.key) > FEW_FIELDS
   local estimate = is_large and listed_client_near_end(lease, earliest_end)
@@ -249,7 +249,7 @@ local function last_client(lease, earliest_end)
   return last, false
 end
 
--- Keeps a shared lease at least until a moment.
+-- Keeps a lease at least until a moment.
 function membership.prolong(lease, moment)
   if moment > end_of_lease(lease) then
     set_expiry(lease.object, lease.holder, moment)
@@ -444,10 +444,16 @@ function membership.has_client(lease, member)
   return with_grace(client, end_of_client(lease, client)) > NOW
 end
 
+-- Returns until when the client of a member holds the lease, or 0 if it does not.
+function membership.end_of(lease, member)
+  local client = client_of(member)
+  return math.min(with_grace(client, end_of_client(lease, client)), end_of_lease(lease))
+end
+
 -- Returns the set of the uids of the pods that hold a lease.
 function membership.pods(lease)
   local uids = {}
-  for _, client in ipairs(holding_clients(lease)) do
+  for _, client in ipairs(membership.clients(lease)) do
     uids[uid_of(client.name)] = true
   end
   return uids
@@ -494,7 +500,7 @@ end
 -- Returns the living members for a status: one text for each client, with a member on each line. A client with too many
 -- to show is named in their place. The status has room for MEMBERS_LIMIT names, and for one of each client in any case.
 function membership.list(lease)
-  local clients = holding_clients(lease)
+  local clients = membership.clients(lease)
   local texts, further_names_left = {}, MEMBERS_LIMIT - #clients
   for _, client in ipairs(clients) do
     local names = living_acquires(lease, client.name)

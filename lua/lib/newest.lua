@@ -7,7 +7,6 @@
 -- with a later time replaces the newest one. With Skip, however, it is the request that was granted last.
 
 --@import journal: set
---@import legacy: legacy
 --@export newest
 
 local REST_OF_SECOND = 999 -- ms
@@ -33,9 +32,21 @@ function newest.put(object, request, stops)
   object.changed = true
 end
 
+-- Returns the `stops` of a lease that newer work has made outdated, but whose holder is not asked to stop yet: its
+-- fencing token with a leading zero.
+function newest.deferred_stop(token)
+  return '0' .. token
+end
+
+-- True if the time in ms of a request is when a Job was scheduled or created. Kubernetes stores only whole seconds, and
+-- all other requests avoid those.
+function newest.is_from_kubernetes(time)
+  return time % 1000 == 0
+end
+
 -- True if one time in ms is surely before another. Kubernetes has only seconds, so a whole second stands for all of it.
 function newest.is_before(time, other)
-  if legacy.is_from_kubernetes(time) then -- it is a whole second, which only the times of Jobs are
+  if newest.is_from_kubernetes(time) then
     return time + REST_OF_SECOND < other
   end
   return time < other

@@ -12,6 +12,8 @@
 --   failure     work -> what `coming.failure` returns
 --   withdrawn   work -> nothing: its arrival was taken back, because it is done again
 --   adopted     'until' -> the score up to which `adopt` in lib/participants has read
+--   row         row -> the Job or pod that has made it: see lib/attempts
+--   repeat      a number -> a report that has made no row: see lib/attempts
 --
 -- A *cycle* lasts until a barrier opens or a wait group is done. Cyclic barriers and wait groups can have several.
 -- A participant's *work* has an id that retries share, such as a Job's name. An *attempt* is a Job or pod that does it.
@@ -41,6 +43,22 @@ function notes.get(object, topic, id)
     return nil
   end
   return value
+end
+
+-- Returns the notes of the current cycle on a list of ids, in a list with false for each missing note.
+function notes.get_all(object, topic, ids)
+  local fields = {}
+  for i, id in ipairs(ids) do
+    fields[i] = field(topic, id)
+  end
+  local values = weigh(call('HMGET', object.called, unpack(fields)))
+  for i, stored in ipairs(values) do
+    if stored then
+      local cycle, value = string.match(stored, '^(%d+) (.*)$')
+      values[i] = cycle == object.state.cycle and value
+    end
+  end
+  return values
 end
 
 -- Returns a note of the current cycle as a number, or 0.

@@ -94,3 +94,36 @@ redis.register_function{
     return NOW
   end,
 }
+
+-- When an older library was first asked for its last call on this server, by that library's name: after `began` and
+-- before `ended`. Whoever asks does so between the next two functions, and so recognizes a time that is only that of
+-- the first question. Each library has its own times, because they are not all loaded at once after a restart.
+local first_checks = {}
+local UNFINISHED_CHECK = 10000 -- ms for which a check without an end may be one that has got an answer
+
+-- Notes that the library in the argument is about to be asked.
+redis.register_function{
+  function_name = LIBRARY .. '_check_begins', flags = {'no-writes'},
+  callback = function(_, args)
+    call = redis.call
+    local library, now = args[1], read_clock()
+    local check = first_checks[library]
+    if not check or (not check.ended and check.began + UNFINISHED_CHECK < now) then
+      first_checks[library] = {began = now}
+    end
+    return now
+  end,
+}
+
+-- Notes that the library in the argument has answered. Returns `began` and `ended` of its first check.
+redis.register_function{
+  function_name = LIBRARY .. '_check_answered', flags = {'no-writes'},
+  callback = function(_, args)
+    call = redis.call
+    local library = args[1]
+    local check = first_checks[library] or {began = 0} -- the check has begun before a restart or a failover
+    check.ended = check.ended or read_clock()
+    first_checks[library] = check
+    return {check.began, check.ended}
+  end,
+}

@@ -6,7 +6,7 @@
 -- attempt has done: if a Job finishes 3 pods and its repeat 4, the pool counts 4.
 --
 -- The parameter `counted` is the Redis key of the zset of what has arrived or is done, scored by time. Its members are
--- called *rows*. A row is the id of some work, or a uid: in pools, in wait groups, and if earlier releases wrote it.
+-- called *rows*. A row is the id of some work, or a uid: in pools, in wait groups, and in formats 1 and 2.
 --
 -- Keeps no Redis key of its own, only these notes of lib/notes. Each lasts for one *cycle*, which ends when a barrier
 -- opens or a wait group is done.
@@ -19,8 +19,8 @@
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
+--@import attempts: attempts
 --@import latch: number
---@import legacy: legacy
 --@import notes: notes
 --@import records: records
 --@export participants
@@ -28,14 +28,43 @@
 -- The indexes of two values among the names and values of an event in the history.
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 
+local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+local GENERATED_SUFFIX = '^%-[bcdfghj-np-tvwxz24-9]+$' -- the characters that Kubernetes uses there
+
 local participants = {}
+
+-- True if a row begins with the uid of a Job or pod.
+local function is_uid(row)
+  return string.match(row, UID)
+end
+
+-- Returns the id of the work of a row that is a uid, and is shown as `name`. For an index of a Job, '<uid>/2' and
+-- 'extract-2' give 'extract/2'. Otherwise the id is the name.
+local function work_of(uid, name)
+  local index_suffix = string.match(uid, UID .. '(/%d+)$')
+  if not index_suffix then
+    return name
+  end
+  local job_name = string.sub(name, 1, -#index_suffix - 1)
+  return job_name .. index_suffix
+end
+
+-- Returns the Job in the generated name of a pod: 'extract-x7k2p' -> 'extract'. Returns '' for any other name.
+local function pool_of(name)
+  local suffix = string.sub(name, -SUFFIX_LENGTH)
+  if not string.match(suffix, GENERATED_SUFFIX) then
+    return ''
+  end
+  return string.sub(name, 1, -SUFFIX_LENGTH - 1)
+end
 
 -- Returns the participant of a call, given its `id`, with the names and values from ARGV[first] on. It has:
 --   id        the id of its work; in a pool, the uid of its pod
 --   name      the name that people see, or ''
 --   attempt   the uid of its Job or pod, or '' for a caller outside Kubernetes
 --   pool      the name of its pool, or ''
---   uid       the id of this one attempt, or of this one pod of a pool. The first releases use it as the row.
+--   uid       the id of this one attempt, or of this one pod of a pool. Formats 1 and 2 have it as the row.
 function participants.read(id, first)
   local participant = records.read(first, {})
   participant.id = id
@@ -65,7 +94,7 @@ local function stored_name(object, row)
   return name
 end
 
--- Returns the name of a row that was counted at the moment `at`, or ''. An earlier release has the name of a wait
+-- Returns the name of a row that was counted at the moment `at`, or ''. Formats 1 and 2 have the name of a wait
 -- group's finished member only in the history, in an event of about that moment.
 local function find_name(object, row, at)
   local name = stored_name(object, row)
@@ -82,7 +111,8 @@ local function find_name(object, row, at)
   return name or ''
 end
 
--- Writes the missing notes on the rows that are uids: earlier releases, and a restore after a loss of data, leave none.
+-- Writes the missing notes on the rows that are uids: formats 1 and 2 have none, and neither has a restore from a
+-- status in a format before 11.
 -- The work and the pool of such a row are derived from its name. The note `adopted` has the score up to which earlier
 -- calls have read.
 local function adopt(object, counted)
@@ -90,13 +120,13 @@ local function adopt(object, counted)
   local rows_and_scores = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
   for i = 1, #rows_and_scores, 2 do
     local row, score = rows_and_scores[i], rows_and_scores[i + 1]
-    if legacy.is_uid(row) and may_go_on() then
+    if is_uid(row) and may_go_on() then
       local has_notes = notes.get(object, 'tried', row) or notes.get(object, 'counted', row)
       if not has_notes then
         local name = find_name(object, row, tonumber(score))
-        local pool = legacy.pool_of(name) -- 'extract-x7k2p' -> 'extract'
+        local pool = pool_of(name)
         notes.put(object, 'counted', row, pool)
-        notes.put(object, 'counted', legacy.work_of(row, name), 'adopted')
+        notes.put(object, 'counted', work_of(row, name), 'adopted')
         notes.add(object, 'pool', pool, 1)
       end
     end
@@ -119,7 +149,7 @@ local function work_behind(object, row)
   if pool ~= '' then
     return pool
   end
-  return legacy.work_of(uid, stored_name(object, row) or '')
+  return work_of(uid, stored_name(object, row) or '')
 end
 
 -- Returns a table that lists, for each work, its rows of the current cycle that are uids. They are read once in a call.
@@ -129,7 +159,7 @@ local function uid_rows_by_work(object, counted)
   end
   local rows_by_work = {}
   for _, row in ipairs(members_between(counted, '(' .. text(cycle_start(object)), '+inf', LONGEST_ARGS)) do
-    if legacy.is_uid(id_in(row)) then
+    if is_uid(id_in(row)) then
       local work = work_behind(object, row)
       rows_by_work[work] = rows_by_work[work] or {}
       table.insert(rows_by_work[work], row)
@@ -186,6 +216,7 @@ function participants.note_taken_back(object, row, work)
     notes.add(object, 'pool', work, -1)
   end
   notes.drop(object, 'counted', work)
+  notes.drop(object, 'row', row)
   notes.put(object, 'withdrawn', work, '')
 end
 
@@ -213,14 +244,14 @@ local function is_work_counted(object, counted, participant)
   if counted_at(counted, work) > cycle_start(object) or notes.get(object, 'counted', work) then
     return true
   end
-  -- An earlier release may have counted this attempt, or another one with the same name, under its uid.
+  -- In a row without notes, this attempt or another one with the same name may count under its uid.
   if call('ZSCORE', counted, participant.uid) then
     return true
   end
-  if notes.get(object, 'counted', legacy.work_of(participant.uid, participant.name)) == 'adopted' then
+  if notes.get(object, 'counted', work_of(participant.uid, participant.name)) == 'adopted' then
     return true
   end
-  -- An earlier release has counted a Job of one pod as a pool, if the Job has no `completions`.
+  -- In an earlier format, a Job of one pod counts as a pool if the Job has no `completions`.
   local has_pool_of_other_attempt =
     notes.count(object, 'attempt', participant.attempt) == 0 and notes.count(object, 'pool', work) > 0
   return has_pool_of_other_attempt and #rows_of(object, counted, work) > 0
@@ -271,6 +302,9 @@ function participants.note(object, participant, is_new)
     end
   end
   notes.drop(object, 'withdrawn', participant.id)
+  if not is_new then
+    attempts.note_repeat(object, participant)
+  end
 end
 
 -- Undoes `participants.note`. `was_counted` is true if the participant had a row.
@@ -280,6 +314,7 @@ function participants.forget(object, participant, was_counted)
   end
   notes.drop(object, 'tried', participant.uid)
   notes.drop(object, 'counted', participant.id)
+  notes.drop(object, 'row', participant.id)
 end
 
 -- Returns the row for new work: its id, with a '+' before it if that row is taken. Example: `adopt` has found the

@@ -9,8 +9,6 @@
 --@import journal: record
 --@export pauses
 
-local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
-
 local pauses = {}
 
 -- Returns a pause as a table with the moment `ends` and the `stored` text, or nil if there is none or it has ended.
@@ -67,17 +65,6 @@ function pauses.begin(object, stored)
     pauses.load(object, stored)
     record(object, 'paused', '', '', '', pauses.detail(stored))
   end
-end
-
--- Tells people that an earlier release has ignored an object's own pause for a while: appends GAP to its reason, once.
-function pauses.note_gap(object)
-  local is_noted = string.find(object.paused, GAP, 1, true)
-  if is_noted then
-    return
-  end
-  local has_reason = string.sub(object.paused, -1) ~= '\n'
-  local separator = has_reason and ' ' or ''
-  pauses.begin(object, object.paused .. separator .. GAP)
 end
 
 -- Removes an object's own pause. `who` has resumed the object, and is nil if the pause's time has passed.

@@ -6,7 +6,8 @@
 --   `<object>:did:last-epoch` and `<object>:did:last-token`. After that it relies on the clock.
 -- - A new epoch begins without leases, unless it is a successor's. `former` is then the first epoch whose leases still
 --   count.
--- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute. It grants nothing.
+-- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute, or for as long as
+--   a pod has a lease of it. It grants nothing.
 --
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
@@ -28,8 +29,9 @@
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
 -- The fields that a successor takes over: whether another namespace has used the object, the newest request for
--- `onConflict`, the pauses, and the longest TTL that a lease of a key has had.
-local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'}
+-- `onConflict`, the pauses, the longest TTL that a lease of a key has had, and when the keys may grant again after a
+-- loss of data.
+local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach', 'resumes'}
 -- For a field of the spec, the field of the state that is deleted with it.
 local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'}
 
@@ -145,8 +147,23 @@ function lifecycle.leave_leases(object)
   strip_hash(object)
   run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
   call('SREM', index_key(), object.id)
-  key_lists.leave(object.meta)
+  key_lists.leave(object.meta, NOW + MEMORY_TTL)
   return true
+end
+
+-- Keeps what `leave_leases` has left of an object, or of a key's parent, for a pod whose lease ends at `lease_end`:
+-- until then, and for at least another minute. Does nothing unless the custom resource was deleted.
+function lifecycle.keep_left_leases(object, lease_end)
+  if object.epoch and not object.is_orphan then
+    return
+  end
+  local moment = math.max(NOW + MEMORY_TTL, lease_end < math.huge and lease_end or 0)
+  if object.is_orphan then
+    call('PEXPIREAT', object.parent, text(moment), 'GT')
+    key_lists.leave(object.parent, NOW + call('PTTL', object.parent))
+  elseif not object.parent then
+    run_on_each(holding_parts(object), 'PEXPIREAT', text(moment), 'GT')
+  end
 end
 
 -- Returns the first of the epochs whose leases a new one would take over, or false if there is none.
@@ -156,9 +173,15 @@ end
 
 -- Keeps the leases of the epochs since `former`. A key keeps its own at its next use: see `keys.follow`.
 local function take_over_leases(object, former)
+  -- If a pod has kept the leases for longer than their minute, those of others that have no end have lost their hashes.
+  for _, holder in ipairs(members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)) do
+    if not call('HGET', lease_key(object, holder), 'token') then
+      drop_lease(object, holder)
+    end
+  end
   run_on_endless_leases(object, 'PERSIST')
   run_on_each(holding_parts(object), 'PERSIST')
-  key_lists.take_over(object.meta)
+  key_lists.end_with_last_key(object.meta)
   call('HSET', object.meta, 'former', former)
 end
 
@@ -166,7 +189,7 @@ end
 local function discard_leases_and_pauses(object)
   lifecycle.drop_leases(object)
   call('UNLINK', object.leases, object.weights)
-  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+  call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses', 'resumes')
   slots.define(object, object.slots and object.slots.list) -- reads its named permits again, now free and unpaused
   competitors.clear(object)
   pauses.load(object, false)

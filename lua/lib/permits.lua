@@ -23,6 +23,7 @@
 --@import journal: check_types, record, save, set
 --@import key_ttls: conclude_key
 --@import keys: MENTIONS, keys
+--@import lasting_keys: lasting_keys
 --@import limits: limits
 --@import names: acquire_keys, id_of, lease_key, meta_of, spare_key
 --@import plain: plain
@@ -233,7 +234,9 @@ local function conclude_existing(object)
   end
   -- A call that has changed or used a key keeps it alive; one that has only read it does not. That holds even while the
   -- parent is being restored or recreated, because the key's leases still count then.
-  if object.parent and (object.changed or object.used) then
+  -- A read also repairs a lasting key to which a call of the previous release has given a TTL.
+  local needs_repair = object.parent and object.kept < math.huge and lasting_keys.includes(object)
+  if object.parent and (object.changed or object.used or needs_repair) then
     local holders = in_use(object) - object.extra
     conclude_key(object, holders)
   end
@@ -333,7 +336,7 @@ local read_hash = plain.reader{
 --                  leases and its pause. `keys.follow` sets it.
 --   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and lib/key_ttls moves it.
 --                  `keys.follow` and `lifecycle.begin_epoch` set 0, so that the parent lists the key again.
---                  `key_lists.keep_paused` stores math.huge.
+--                  `key_lists.keep_paused` and lib/lasting_keys store math.huge.
 --   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and
 --                  lib/key_lists changes it.
 --   resumes        The moment until which the key grants nothing, because Redis has lost leases. `keys.follow` sets it.
@@ -350,11 +353,10 @@ local read_hash = plain.reader{
 --   slots          A table with the names, the order and the pauses of the slots. `slots.load` makes it, and lib/slots
 --                  and lib/slot_pauses fill it in.
 --
--- What is hidden from earlier releases. lib/limits sets these fields, and says why. They are unset if nothing is
--- hidden.
+-- The stored forms of the permits of an object with a pause or slots. lib/limits sets these fields, and describes the
+-- forms. They are unset for any other object.
 --   limit          The real number of permits as the hash has it, as text.
 --   is_hidden      A flag: the hash has 0 as `permits`, and the real number as `limit`. A new spec clears the flag.
---   was_exposed    A flag: an earlier release has written `permits` since the number was hidden.
 --   narrowed       The text '<limit> <slots>' that was stored when paused slots were left out.
 --   is_narrowed    A flag: `narrowed` still matches the hash, so the spec was read from `alllimit` and `allslots`.
 --

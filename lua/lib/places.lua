@@ -17,7 +17,7 @@
 --@import names: guest_of, lease_key, namespace_of, request_key
 --@import newest: newest
 --@import permits: entry_of, expect_end, fits, is_too_large, object_named, terms_of
---@import requests: is_too_old, leave_queue, order_of, promote
+--@import requests: leave_queue, order_of, promote
 --@import shares: shares
 --@import slot_pauses: slot_pauses
 --@export enter_queue, is_placed, mark_waiter, places_for, settle, stands_in, sticking_point
@@ -195,7 +195,6 @@ local function is_hopeless(object, request, permits)
     or object.done -- it is a Once that was completed
     or is_too_large(object, permits)
     or newest.supersedes(object, request.time) -- its `onConflict` prefers a newer request
-    or is_too_old(object, request) -- it has slots, which the request's client does not know
 end
 
 -- True if the holder of a request waits for an object, or holds it, by another request.

@@ -16,12 +16,12 @@
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
---@import guests: copy_pod, is_uninvited
+--@import guests: is_uninvited
 --@import journal: record, wake
 --@import member_lists: read_members
---@import names: guest_of, is_parked, lease_key, request_key, wake_key
+--@import names: is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
---@export confirm, followers_of, forget_waiter, gone_from, invite_back, is_too_old, leave_queue, order_of, promote
+--@export confirm, followers_of, forget_waiter, gone_from, invite_back, leave_queue, order_of, promote
 --@export is_listening, read_request, request_of, waiter_row, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
@@ -55,14 +55,14 @@ local function parse_items(items_text)
   return items
 end
 
--- Returns a request from its hash, or nil if it is forgotten. permit_acquire describes the fields of a request.
+-- Returns a request from its hash, or nil if it is forgotten. lib/acquire_arguments describes its fields.
 local function read_request(id)
   local holder, items, priority, seq, since, aged, ttl,
     pod, uid, node, look, moves, guest_pod, guest_uid,
-    client, followed, time, work, format, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
+    client, followed, time, work, competitor, hold, winner, listener = unpack(call('HMGET', request_key(id),
     'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl',
     'pod', 'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid',
-    'client', 'followed', 'time', 'work', 'format', 'competitor', 'hold', 'winner', 'listener'))
+    'client', 'followed', 'time', 'work', 'competitor', 'hold', 'winner', 'listener'))
   if not holder then
     return nil
   end
@@ -70,7 +70,7 @@ local function read_request(id)
     id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
     since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
     pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
-    client = client or '', followed = followed, time = tonumber(time), work = work or '', format = format,
+    client = client or '', followed = followed, time = tonumber(time), work = work or '',
     competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
   return request
@@ -145,9 +145,6 @@ local function confirm(object, holder, request_id)
   forget_waiter(object, holder)
   if not request_id then
     return
-  end
-  if guest_of(holder) then
-    copy_pod(request_key(request_id), lease_key(object, holder))
   end
   wake_followers(request_id)
   call('UNLINK', request_key(request_id), wake_key(request_id))
@@ -224,27 +221,17 @@ local function invite_back(id)
   try('HSET', request_key(id), 'slow', '1')
 end
 
--- True if a client of an earlier release asks for slots, which are named permits. It could not read their names. Only
--- the requests of later releases have a `format`.
-local function is_too_old(object, request)
-  return object.slots and not request.format and not is_parked(request.id)
-end
-
--- Drops a holder from one queue. The history says `ejected` if a reason is given, and otherwise `abandoned`.
-local function skip(object, holder, reason)
+-- Drops a holder from one queue.
+local function skip(object, holder)
   leave_queue(object, holder)
-  if reason then
-    record(object, 'ejected', holder, '', '', reason)
-  else
-    record(object, 'abandoned', holder, '', '')
-  end
+  record(object, 'abandoned', holder, '', '')
   object.skipped = object.skipped + 1
 end
 
 -- Drops a request from the queue of `object` and from all its other queues. No other call would drop it there, because
 -- `is_dead` checks only the waiters of an object with a grant that was not confirmed.
-local function drop_everywhere(object, holder, request, reason)
-  skip(object, holder, reason)
+local function drop_everywhere(object, holder, request)
+  skip(object, holder)
   for _, item in ipairs(request.items) do
     local other = object_named(item.id)
     local entry = entry_of(other, request)
@@ -286,11 +273,6 @@ local function request_of(object, holder)
   if not item_for(request, object.id) then -- users may write anything into the hash of a request
     skip(object, holder)
     invite_back(id)
-    return nil
-  end
-  if is_too_old(object, request) then
-    try('HSET', request_key(id), 'cancelled', '1')
-    drop_everywhere(object, holder, request, 'its client is too old for slots: upgrade it')
     return nil
   end
   -- A request that others follow keeps its place even if its own waiter is dead, because they can use the grant.

@@ -8,7 +8,7 @@
 --@import journal: broadcast
 --@import records: records
 --@import retries: recall
---@export read_lost, restore
+--@export is_lost, read_lost, restore
 
 -- Returns the arguments of an operation that restores an object, such as permit_import. All are checked before the
 -- first write. The result has:
@@ -31,16 +31,20 @@ local function read_lost()
   return {spec = spec, within = parent_epoch, delay = delay, state = state, lists = lists}
 end
 
+-- True if an object is missing, and no deletion has ended the epoch in `lost`, the result of `read_lost`.
+local function is_lost(object, lost)
+  -- A deletion leaves the object's last epoch here for a minute. Epochs only grow.
+  local deleted_epoch = tonumber(recall(object, 'last-epoch') or '') or 0
+  return not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
+end
+
 -- Restores an object from `lost`, the result of `read_lost`, unless the object exists or that epoch has ended. Returns
 -- RESTORED or UNCHANGED. The caller gives two functions:
 --   revive(object, lost)   writes the object
 --   conclude(object)       saves and announces what the call has changed. It runs even if nothing is restored, because
 --                          opening the object may have changed it, for example by ending expired leases.
 local function restore(object, lost, revive, conclude)
-  -- A deletion leaves the object's last epoch here for a minute. Epochs only grow.
-  local deleted_epoch = tonumber(recall(object, 'last-epoch') or '') or 0
-  local is_lost = not object.epoch and deleted_epoch < tonumber(lost.state.epoch)
-  if not is_lost then
+  if not is_lost(object, lost) then
     conclude(object)
     return UNCHANGED
   end

@@ -7,7 +7,7 @@
 --
 -- An *epoch* is one life of an object, from its creation or reset. An object without one does not exist.
 
---@export forget, memory_key, next_epoch, recall, remember
+--@export forget, memory_key, next_epoch, recall, recall_reply, recall_request, remember
 
 local function memory_key(object, what)
   return object.meta .. ':did:' .. what
@@ -21,6 +21,22 @@ end
 -- Returns what `remember` has stored, or false.
 local function recall(object, what)
   return call('GET', memory_key(object, what))
+end
+
+-- Returns what was remembered for a request, or false unless the call is a retry. A retry also writes. Its caller may
+-- wait for replicas next, and since Redis 7.2 WAIT covers only what was written up to the connection's own last write.
+local function recall_reply(object, request_id)
+  local outcome = recall(object, request_id)
+  if outcome then
+    call('PEXPIRE', memory_key(object, request_id), MEMORY_TTL)
+  end
+  return outcome
+end
+
+-- Like `recall_reply`, for the object that KEY names. It needs no opened object: opening a key of a keyed object may
+-- create it, and a retry must not bring back one that has ended.
+local function recall_request(request_id)
+  return recall_reply({meta = KEY}, request_id)
 end
 
 local function forget(object, what)

@@ -58,8 +58,8 @@ local function copy_since(object, last_id)
     end
   end
   try('HSET', object.meta, 'saveduntil', last_id)
-  -- The history of a key has a TTL, and the copy ends with it. Any other copy needs a TTL too, because earlier releases
-  -- do not delete it with the object.
+  -- The history of a key has a TTL, and the copy ends with it. Any other copy needs a TTL too, because an object that
+  -- was deleted in a format before 6 has left it behind.
   local history_ttl = call('PTTL', object.events)
   try('PEXPIRE', saved_key, text(history_ttl > 0 and history_ttl or WEEK))
 end

@@ -5,8 +5,8 @@
 --   token, that `extra`, and that total of permits in use.
 -- - `queued` is '<waiters> team-a team-b', the namespaces that may have waiters. It is used only while the object has
 --   that number of waiters.
--- Functions of earlier releases change leases and queue, but not these fields. The stamp shows that, and leases or
--- queue are read again.
+-- Formats 1 and 2 lack these fields, so they are outdated in an object that was last written in those. The stamp shows
+-- that, and leases or queue are read again.
 --
 -- `object.token` is the object's last fencing token, so each grant changes it. `object.extra` is the number of permits
 -- in use beyond one per lease, and `object.count` is the number of leases, or false until they are counted.
@@ -90,7 +90,7 @@ function shares.count(zset, weights, limit)
 end
 
 -- Makes the sums anew from the leases.
-function shares.recount(object)
+local function recount(object)
   local state = object.shares
   local weights = object.extra > 0 and object.weights -- without extra permits, that hash is empty
   local sums, total = shares.count(object.leases, weights)
@@ -103,15 +103,15 @@ function shares.recount(object)
   state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
 end
 
--- Returns the sums as text. The first use in a call compares their total with the permits in use, because a release by
--- an earlier version of Konductor changes neither the sums nor the token.
+-- Returns the sums as text. The first use in a call compares their total with the permits in use, because a lease that
+-- was released in format 1 or 2 has changed neither the sums nor the token.
 local function sums_of(object)
   local state = object.shares
   if not state.uncounted then
     object.count = object.count or call('ZCARD', object.leases)
     state.uncounted = 0
     if not state.sums or state.total ~= object.count + object.extra then
-      shares.recount(object)
+      recount(object)
     end
   end
   return state.sums

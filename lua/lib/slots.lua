@@ -1,8 +1,8 @@
 -- Slots: permits with names, such as those of test databases. A new lease gets only slots that no other lease has.
 --
 -- Keeps no Redis key of its own. The field `slots` of a lease's hash lists its slots, and nothing else says that a slot
--- is taken. So a slot is free as soon as any release's function has ended its lease, and stays taken whatever becomes
--- of the spec. The object's field `idle` only keeps the order in which the free slots became free.
+-- is taken. So a slot is free as soon as its lease has ended, and stays taken whatever becomes of the spec. The
+-- object's field `idle` only keeps the order in which the free slots became free.
 --
 -- STEPS is the call's budget of loop iterations, which keeps it from blocking Redis.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.

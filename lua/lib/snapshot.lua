@@ -3,19 +3,24 @@
 -- A *latch* is a barrier, wait group or gate.
 -- `weigh` returns the values that it is given. It fails a call that has read too much text in all.
 
+--@import attempts: attempts
 --@import coming: coming
 --@import journal: read_fields
 --@import listeners: listeners_of, listening
+--@import notes: notes
 --@import records: records
---@export named_rows, snapshot
+--@export named_rows, repeat_rows, snapshot
 
--- Returns up to `limit` members of a zset from a rank on, each with its time and its name, as one flat list:
--- {'id at name', <id>, <time>, <name>, <id>, ...}. That is the form of `records.tabulate`, but there may be thousands,
--- so no table is made for each.
+-- Returns up to `limit` members of a zset from a rank on, as one flat list: the names of the columns, and then all
+-- values by row. That is the form of `records.tabulate`, but there may be thousands, so no table is made for each.
+--   id, at, name    the member, its time and its name
+--   attempt, pool   the Job or pod that has made it, and its pool: see lib/attempts
+--   work            the id of its work, if that is not `id`
+--   poduid          the pod that takes the arrival back when it leaves
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
-  local values = {'id at name'}
-  -- The names are read a page at a time.
+  local values = {'id at name attempt pool work poduid'}
+  -- The names and notes are read a page at a time.
   for first = 1, #ids_and_scores, 2 * PAGE do
     local last = math.min(#ids_and_scores, first + 2 * PAGE - 1)
     local ids, times = {}, {}
@@ -24,12 +29,21 @@ local function named_rows(object, zset, limit, rank)
       times[#times + 1] = ids_and_scores[i + 1]
     end
     local names = weigh(call('HMGET', object.called, unpack(ids)))
-    for i, name in ipairs(names) do
+    local row_notes, pod_uids = notes.get_all(object, 'row', ids), notes.get_all(object, 'present', ids)
+    for i, id in ipairs(ids) do
       local count = #values
-      values[count + 1], values[count + 2], values[count + 3] = ids[i], times[i], name or ''
+      local attempt, pool, work = attempts.decode(row_notes[i])
+      values[count + 1], values[count + 2], values[count + 3] = id, times[i], names[i] or ''
+      values[count + 4], values[count + 5] = attempt or '', pool or ''
+      values[count + 6], values[count + 7] = work ~= id and work or '', pod_uids[i] or ''
     end
   end
   return values
+end
+
+-- Returns the table of up to `limit` reports that have not counted because their work had counted, or nil.
+local function repeat_rows(object, limit)
+  return records.tabulate(attempts.repeats(object, limit), {'id', 'attempt', 'pool', 'poduid'})
 end
 
 -- Returns the participants that a latch still waits for, each with `id`, `name`, and its `failure` as JSON.

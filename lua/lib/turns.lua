@@ -28,7 +28,8 @@
 -- must ask again first: a rate limit counts from the call that confirms a grant, Replace may have superseded the holder
 -- before that, and only a reply names the slots. `paused` and `done` are listed because they are over at a grant.
 local FEATURES_OF_MESSAGE = {
-  cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
+  cap = true, conflict = {Skip = true, KeepNewest = true}, defaultkeyttl = true, done = true, keyttl = true,
+  limit = true, paused = true,
 }
 
 -- Adds the time that a request has waited to the object's fields `waited` and `longest`.
@@ -153,7 +154,7 @@ end
 -- leaves a queue may unblock each of them.
 local function serve()
   repeat
-    local has_progressed = false
+    local must_repeat = false
     for _, object in ipairs(OBJECTS) do -- the list grows if a waiter names further objects
       if object.has_new_spec then
         eject_all(object) -- removes the waiters that the new spec rules out
@@ -161,11 +162,14 @@ local function serve()
       if object.waiters > 0 then
         check_grants(object) -- takes back the grants of waiters that are gone
         promote(object) -- moves those that have waited for `maxBypass` to the front
-        has_progressed = serve_queue(object) or has_progressed
+        if serve_queue(object) and #OBJECTS > 1 then -- a single object has no other to unblock
+          must_repeat = true
+        end
       end
-      if object.conflict and object.epoch then
-        has_progressed = conflicts.review(object) or has_progressed -- ends the waiters that lose under `onConflict`
+      -- Ends the waiters and the hold that lose under `onConflict`, which may free the mutex that was just served.
+      if object.conflict and object.epoch and conflicts.review(object) then
+        must_repeat = true
       end
     end
-  until not has_progressed or #OBJECTS == 1 -- a single object has no other to unblock
+  until not must_repeat
 end

@@ -122,13 +122,13 @@ local function change_counter(use, apply)
   local request, member_id = unpack(ARGV, 1, 2)
   local participant = participants.read(member_id, 4) -- its other fields begin at ARGV[4]
   local count = whole(3, 'count', 1)
+  local first_reply = stored_reply(request)
+  if first_reply then
+    return first_reply
+  end
   local object = load_latch(WAITGROUP, use)
   if not object.epoch then
     return {ABSENT, -1, '', '0', 0, 0, ''}
-  end
-  local first_reply = stored_reply(object, request)
-  if first_reply then
-    return first_reply
   end
   local code = apply(object, participant, count)
   local reply = {

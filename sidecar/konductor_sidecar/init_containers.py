@@ -197,7 +197,8 @@ def acquire_all(
 
             def ask(client: Konductor, name: str) -> Sequence[Lease]:
                 terms = amounts, ttl, deadline.left, priority
-                return _acquire(client, volume, partial(client.acquire_all, *terms, holder=name, on_progress=progress))
+                acquire = partial(client.acquire_all, *terms, holder=name, renew=False, on_progress=progress)
+                return _acquire(client, volume, acquire)
 
             # Acquire until the keeper has taken leases that are still valid.
             while True:

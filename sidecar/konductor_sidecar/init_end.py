@@ -19,7 +19,7 @@ def end_init(*, unless_lost: bool) -> None:
     """Create the file `INIT_ENDED`. With `unless_lost`, raise `LeaseLost` instead if a lease is lost.
 
     After a loss, the keeper may send SIGTERM to an init container, which may then exit with 0. The app must not start
-    after such a success.
+    after such a success. A lease in the state `unknown` is not lost: Redis has only failed to answer.
     """
     folder = os.environ.get(RUN_VARIABLE) or RUN_DIRECTORY
     if unless_lost and _has_lost(folder):
@@ -27,7 +27,7 @@ def end_init(*, unless_lost: bool) -> None:
 
         raise LeaseLost(
             "the pod lost a lease during its init containers, so the app does not start",
-            hint="the controller deletes the pod; the log of konductor-keeper has the cause",
+            hint="the controller stops the pod; the log of konductor-keeper has the cause",
         )
     with open(f"{folder}/{INIT_ENDED}", "wb"):
         pass

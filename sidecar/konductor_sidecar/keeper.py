@@ -3,8 +3,8 @@
 This sidecar is the *keeper*. A *lease* is a granted lock or permit, and a *grant* is its copy in the pod's volume.
 
 If the keeper dies, the kubelet restarts it. It then continues the leases that `leases.json` lists, under their tokens.
-A lease that has expired by then is lost. Only a keeper that starts after the acquire container, as in pods of earlier
-releases, acquires it again if the pod's own containers have not started.
+A lease that has expired by then is lost. Only a keeper that starts after the acquire container acquires it again, if
+the pod's own containers have not started. The previous release's webhook uses that order in a pod that names its image.
 
 With the API, `api.keeper` does this in asyncio.
 """

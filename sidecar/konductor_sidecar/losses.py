@@ -38,7 +38,7 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
         if pod_uid and not any(thread.name == GUARD for thread in threading.enumerate()):
             threading.Thread(target=_guard, args=(pod_uid, {UNKNOWN, *signalled}), name=GUARD, daemon=True).start()
     elif on_lost == "delete-pod":
-        message("the controller deletes this pod")
+        message("the controller stops this pod, unless the lock turns out to be kept for it")
 
 
 def _leave_message(text: str) -> None:

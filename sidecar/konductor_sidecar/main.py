@@ -9,7 +9,8 @@ def main() -> int:
         from konductor_sidecar.ready import HOOK_PATIENCE, PATIENCE, is_ready
 
         return 0 if is_ready(HOOK_PATIENCE if sys.argv[2:] else PATIENCE) else 1
-    if sys.argv[1:] == ["--version", "await-handler"]:  # the webhook's `_SIGNAL_HOOK` explains this spelling
+    # The webhook puts `--version` in front, because the previous release's image has only that spelling.
+    if sys.argv[1:] in (["await-handler"], ["--version", "await-handler"]):
         from konductor_sidecar.signal_hook import await_handler
 
         await_handler()

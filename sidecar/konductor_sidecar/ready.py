@@ -14,7 +14,10 @@ RUN_VARIABLE = "KONDUCTOR_RUN_DIRECTORY"
 
 
 PATIENCE = 3.0
-"""Seconds for which the probe waits for the keeper: a failed probe would be an Event of each healthy pod."""
+"""Seconds for which the probe waits for the keeper: a failed probe would be an Event of each healthy pod.
+
+Only the previous release's webhook adds the probe, to a pod that names its image.
+"""
 HOOK_PATIENCE = 100.0
 """Seconds for which the hook waits. The kubelet restarts a keeper whose hook fails."""
 

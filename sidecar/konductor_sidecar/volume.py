@@ -47,6 +47,7 @@ __all__ = [
     "LEASES",
     "LOST",
     "RELEASED",
+    "UNKNOWN",
     "Grant",
     "Volume",
     "as_grant",
@@ -56,6 +57,8 @@ __all__ = [
 ]
 
 HELD, LOST, RELEASED = "held", "lost", "released"
+UNKNOWN: Final = "unknown"
+"""The state of a lease whose TTL has passed without an answer from Redis, which may still have the lease."""
 
 LEASES: Final = "leases.json"
 
@@ -170,11 +173,7 @@ class Volume:
         """Write a list from which a keeper takes over the pod's leases."""
         import json
 
-        documents = [grant._asdict() for grant in grants]
-        for document in documents:
-            if document["renewing"]:  # a keeper up to 0.6.0 ignores the whole list if it finds an unknown field
-                del document["renewing"]
-        self.write(json.dumps(documents), name, private=True)
+        self.write(json.dumps([grant._asdict() for grant in grants]), name, private=True)
 
     def read_grants(self, name: str = LEASES) -> list[Grant]:
         """Return the grants in a file; none if it is absent or malformed. Never raises."""

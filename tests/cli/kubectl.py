@@ -8,6 +8,7 @@ persistentvolumeclaims  JSON: a name → a claim of Redis
 statefulsets,pods     JSON: a name → the StatefulSet of Redis, or a pod
 pods                  JSON: a name → a pod of the namespace
 deployments           JSON: a name → Konductor's Deployment
+objects               JSON: a name → an object of any kind and namespace, for the lists of `doctor`
 documents             JSON: a path of the API, or KIND/NAME → its answer
 refusal               JSON: a word of the arguments → the error of such a call
 login                 text of a login program, which waits until this file is removed
@@ -115,15 +116,17 @@ def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
         calls.write(" ".join((context, *arguments)) + "\n")
     if (login := folder / "login").exists():
         _log_in(login)
+    for word, text in _read(folder, "refusal").items():
+        if word in arguments:
+            _fail(text)
     _answer(folder, context, arguments)
 
 
 def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
-    for word, text in _read(folder, "refusal").items():
-        if word in arguments:
-            _fail(text)
     if arguments[0] == "get" and (document := _read(folder, "documents").get(arguments[-1])):
         print(json.dumps(document))  # noqa: T201
+    elif arguments[:3] == ("get", "-o", "json"):
+        _list(folder, *arguments[3:])
     elif arguments[:2] == ("get", "--raw"):
         _get_secret(folder / context.partition("=")[2], arguments[2].split("/"))
     elif arguments[:2] == ("get", "pods"):
@@ -138,6 +141,24 @@ def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
         _forward(folder, arguments[4], int(arguments[5].removeprefix(":")))
     else:
         _fail(f"error: unexpected {arguments}")
+
+
+def _list(folder: Path, resources: str, *options: str) -> None:
+    """Print the objects of some kinds. Like kubectl, print those of the others if a kind is forbidden, and fail."""
+    refusals = _read(folder, "refusal")
+    plurals = [name.partition(".")[0] for name in resources.split(",") if name not in refusals]
+    given = dict(option.partition("=")[::2] for option in options)
+    items = [
+        body
+        for body in _read(folder, "objects").values()
+        if any(plural.startswith(body["kind"].lower()) for plural in plurals)
+        and given.get("--namespace") in {None, body["metadata"].get("namespace")}
+        and given.get("--selector") in {None, *body["metadata"].get("labels", {})}
+    ]
+    print(json.dumps({"items": items}))  # noqa: T201
+    for name in resources.split(","):
+        if name in refusals:
+            _fail(refusals[name])
 
 
 def _log_in(login: Path) -> NoReturn:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from tests.cli.running import Cli, Result
 
 NAMES = ["connection", "server", "topology", "memory", "persistence", "replicas", "clock", "rights", "controller"]
-NAMES += ["channel", "functions"]
+NAMES += ["channel", "functions", "clients"]
 
 
 def examined(url: str, home: Path, *flags: str, **env: str) -> tuple[Result, dict[str, Any]]:
@@ -24,8 +24,7 @@ def examined(url: str, home: Path, *flags: str, **env: str) -> tuple[Result, dic
     assert "Traceback" not in result.err, result
     assert result.out, result
     document = result.json
-    assert [check["name"] for check in document["checks"]] == [*NAMES, "scripts"]
-    assert document["checks"][-1] == {**document["checks"][-2], "name": "scripts"}
+    assert [check["name"] for check in document["checks"]] == NAMES
     for check in document["checks"]:
         assert bool(check.get("remedy")) == (check["verdict"] != "ok"), check
     return result, {check["name"]: check for check in document["checks"]} | {"verdict": document["verdict"]}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import signal
 import subprocess
@@ -14,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from koncli.renewer_name import is_renewer
 from tests.support import forks, needs
 from tests.support.servers import PATIENCE, Stopwatch
 
@@ -153,8 +155,21 @@ class Cli:
         self.running.append(running)
         return running
 
+    def renewers(self) -> list[int]:
+        """Return the IDs of the renewers that this test's koncli has left behind."""
+        own_home = f"HOME={self.env.get('HOME')}".encode()
+        pids = []
+        for folder in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if is_renewer(int(folder.name)) and own_home in (folder / "environ").read_bytes().split(b"\0"):
+                    pids.append(int(folder.name))
+        return pids
+
     def close(self) -> None:
-        """End what still runs."""
+        """End what still runs, also the renewers that would follow this long-lived process."""
+        for pid in self.renewers():
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
         for running in self.running:
             if running.process.poll() is None:
                 running.end(signal.SIGKILL)

@@ -141,5 +141,5 @@ def test_pods_that_share_the_name_of_their_node_exclude_each_other(host: Cli) ->
     token = host.ok("mutex", "lock", "m", "-o", "json", **one).json["token"]
     assert host("mutex", "lock", "m", "--timeout", "0", **other).code == 4
     assert host("mutex", "unlock", "m", **other).code == 4
-    assert host.ok("mutex", "lock", "m", "-o", "json", **one).json["token"] == token
+    assert host.ok("mutex", "renew", "m", "-o", "json", **one).json["token"] == token
     assert host.shell("HOSTNAME=node-1 POD_UID=uid-1 koncli mutex unlock m").code == 0

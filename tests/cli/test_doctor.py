@@ -17,7 +17,9 @@ from konductor_core.storage.library import NAME, SOURCE
 from tests.cli.conftest import cli_on
 from tests.cli.reports import NAMES, examined
 from tests.support.clusters import ClusterSet
-from tests.support.sentinels import SentinelSet
+from tests.support.evictions import EVICTING, evict
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import until
 from tests.support.tiers import SERVERS
 from tests.support.topologies import TenantServer
 
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
     from tests.support.servers import Server
 
 QUICK = {"KONDUCTOR_RETRIES": "0"}
-LASTING = {"appendonly": "yes"}
+LASTING = {"appendonly": "yes", "appendfsync": "always"}
 OF_A_NAMESPACE = (*acl.tenant("etl"), acl.READ_INSTALLATION)
 HIDDEN = "memory, persistence, replicas, controller, install"
 
@@ -59,7 +61,7 @@ def test_people_get_a_line_for_each_check_and_a_verdict_at_the_end(fresh_server:
         assert cli.ok("doctor", "-o", "yaml").out.startswith("verdict: warn\nchecks:\n")
     lines = shown.out.splitlines()
     assert [line.split()[1] for line in lines if line.startswith(("ok ", "warn "))] == NAMES
-    assert any(line.strip() == "→ set appendonly yes and appendfsync everysec" for line in lines)
+    assert any(line.strip() == "→ set appendonly yes and appendfsync always" for line in lines)
     assert lines[-1].startswith("warn: ")
     assert shown.err == ""
 
@@ -70,6 +72,54 @@ def test_a_server_that_would_evict_leases_fails(fresh_server: FreshServer, tmp_p
     assert result.code == 6
     assert checks["verdict"] == checks["memory"]["verdict"] == "fail"
     assert "noeviction" in checks["memory"]["remedy"]
+
+
+def test_a_server_that_has_evicted_keys_is_said_to_grant_nothing(fresh_server: FreshServer, tmp_path: Path) -> None:
+    server = fresh_server("valkey", options=EVICTING)
+    evict(server)
+    _, checks = examined(server.url, tmp_path)
+    assert checks["memory"]["verdict"] == "fail"
+    assert "no lock is granted" in checks["memory"]["message"]
+    assert examined(server.url, tmp_path, KONDUCTOR_ALLOW_EVICTION="true")[1]["memory"]["verdict"] == "warn"
+
+
+@pytest.mark.server
+def test_without_a_replica_and_a_majority_of_sentinels_nothing_is_granted(tmp_path: Path) -> None:
+    with SentinelSet("valkey", directory()) as servers, servers.client() as admin:
+        with servers.sentinel.client() as sentinel:
+            sentinel.execute_command("SENTINEL", "SET", SERVICE, "down-after-milliseconds", 600_000)
+        until(servers._is_whole, "the Sentinel knows the replica")
+        servers.replicas[0].kill()
+        until(lambda: not admin.info("replication")["connected_slaves"], "the master is alone")
+        assert examined(servers.url, tmp_path)[1]["replicas"]["verdict"] == "warn"
+        _, checks = examined(servers.url.replace(f"/{SERVICE}", f",127.0.0.1:1/{SERVICE}"), tmp_path)
+    assert checks["replicas"]["verdict"] == "fail"
+    assert "a majority of the Sentinels" in checks["replicas"]["remedy"]
+
+
+@pytest.mark.parametrize("fsync, verdict", [("no", "warn"), ("everysec", "warn"), ("always", "ok")])
+def test_only_appendfsync_always_keeps_every_grant(fresh_server, tmp_path, fsync, verdict):
+    _, checks = examined(fresh_server("valkey", options={"appendonly": "yes", "appendfsync": fsync}).url, tmp_path)
+    assert checks["persistence"]["verdict"] == verdict
+    assert ("set appendfsync always" in str(checks["persistence"].get("remedy"))) == (verdict == "warn")
+
+
+def test_a_replica_that_grants_do_not_wait_for_is_a_warning(tmp_path: Path, fresh_server: FreshServer) -> None:
+    master = fresh_server("valkey", tcp=True, options={"repl-diskless-sync-delay": "0"})
+    fresh_server("valkey", options={"replicaof": f"127.0.0.1 {master.port}"})
+
+    def finding(**variables: str) -> tuple[str, str]:
+        check = examined(master.url, tmp_path, **variables)[1]["replicas"]
+        return check["verdict"], check.get("remedy") or check["message"]
+
+    with master.client() as admin:
+        until(lambda: admin.set("started", 1) and admin.wait(1, 100), "the replica acknowledges")
+        assert finding() == ("ok", "1 online; KONDUCTOR_MIN_REPLICAS is not set, so each grant waits for one")
+        assert finding(KONDUCTOR_MIN_REPLICAS="0") == ("warn", "unset it")
+        admin.execute_command("ACL", "SETUSER", "default", "-wait")
+        assert finding() == ("warn", "allow +wait")
+        admin.execute_command("ACL", "SETUSER", "default", "-info", "-role")
+        assert finding() == ("warn", "if the server has replicas, allow +role")
 
 
 def test_a_wrong_policy_without_a_limit_is_a_warning(fresh_server: FreshServer, tmp_path: Path) -> None:

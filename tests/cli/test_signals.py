@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.cli.running import KONCLI, PATIENCE
-from tests.support.lost_signals import struck_in_a_finalizer
+from tests.support.lost_signals import MOMENTS, struck
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -99,8 +99,9 @@ def test_an_interrupt_in_the_first_moments_is_as_quiet_as_a_later_one(cli: Cli) 
 
 
 @pytest.mark.parametrize("signum,code,word", ENDS)
-def test_a_signal_inside_a_finalizer_ends_the_program_too(cli, signum, code, word):
-    ended, said = struck_in_a_finalizer("koncli.main", signum, ["barrier", "wait", "b"], cli.env)
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_signal_whose_exception_python_would_lose_ends_the_program_too(cli, signum, code, word, moment):
+    ended, said = struck("koncli.main", signum, moment, ["barrier", "wait", "b"], cli.env)
     assert (ended, said.splitlines()[-1]) == (code, word)
     assert "Traceback" not in said
 

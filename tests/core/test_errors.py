@@ -39,9 +39,14 @@ def test_an_error_is_its_message_and_shows_as_json(cls: type[KonductorError]) ->
     assert cls("no permits", hint="wait").to_dict() == {"code": cls.code, "error": "no permits", "hint": "wait"}
 
 
-def test_an_error_survives_a_process_pool() -> None:
-    error = pickle.loads(pickle.dumps(errors.NotFound("gone", hint="make it")))
-    assert (type(error), error.message, error.hint) == (errors.NotFound, "gone", "make it")
+@pytest.mark.parametrize(
+    "error",
+    [*(cls("gone", hint="make it") for cls in tree()), errors.Superseded("skipped", winner="load")],
+    ids=lambda error: type(error).__name__,
+)
+def test_an_error_survives_a_process_pool(error: KonductorError) -> None:
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,6 @@ import yaml
 import konductor_core.controller.main
 import konductor_webhook.main
 from konductor_core import __version__
-from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.pods.annotations import REDIS_CERTIFICATE
 from konductor_core.settings.config import IN_CLUSTER_URL
 from tests.deploy.rendering import CHART, VALUES, containers, documents, named, pods, render, run
@@ -90,7 +89,6 @@ def test_a_digest_pins_an_image_until_another_tag_is_chosen() -> None:
         "controller.replicas=0",
         "controller.replicas=two",
         "controller.tenancy=each",
-        "controller.scriptRights=etl",
         "webhook.connect=none",
         "redis.maxmemory=lots",
         "redis.userId=0",
@@ -117,22 +115,6 @@ def test_an_empty_list_of_ports_allows_all_ports():
     own = ("--set", "redis.enabled=false,externalRedis.secretName=s")
     made = documents(template(CHART, *own, "--set-json", "externalRedis.ports=[],networkPolicy.apiServerPorts=[]"))
     assert named(made, "NetworkPolicy", "konductor-controller")["spec"]["egress"][1:] == [{"ports": None}] * 2
-
-
-@pytest.mark.parametrize(
-    "value, rights",
-    [
-        ('"keep"', ScriptRights()),
-        ('"all"', ScriptRights(keep=False, everywhere=True)),
-        ("[]", ScriptRights(keep=False)),
-        ('["all"]', ScriptRights(keep=False, namespaces=frozenset({"all"}))),
-        ('["etl", "ml"]', ScriptRights(keep=False, namespaces=frozenset({"etl", "ml"}))),
-    ],
-)
-def test_the_controller_reads_the_script_rights_of_the_values(value, rights):
-    needs.program("helm")
-    made = documents(template(CHART, "--set-json", f"controller.scriptRights={value}"))
-    assert ScriptRights.parse(env(made)["KONDUCTOR_SCRIPT_RIGHTS"]) == rights
 
 
 def test_an_amount_can_be_a_number(tmp_path: Path) -> None:
@@ -222,7 +204,28 @@ def test_a_redis_of_ones_own_replaces_the_one_that_comes_with_konductor() -> Non
 
 def test_redis_forgets_nothing_and_evicts_nothing() -> None:
     config = named(render(), "ConfigMap", "konductor-redis")["data"]["redis.conf"].splitlines()
-    assert {"appendonly yes", "appendfsync everysec", "maxmemory-policy noeviction", "dir /data"} <= set(config)
+    assert {"appendonly yes", "appendfsync always", "maxmemory-policy noeviction", "dir /data"} <= set(config)
+
+
+def test_redis_without_a_volume_does_not_wait_for_the_disk() -> None:
+    documents = render("", "redis.persistence.enabled=false")
+    assert "appendfsync everysec" in named(documents, "ConfigMap", "konductor-redis")["data"]["redis.conf"]
+
+
+@pytest.mark.parametrize(
+    "values, number",
+    [
+        ((), None),
+        (("redis.enabled=false", "externalRedis.secretName=ours"), None),
+        (("controller.minReplicas=0",), "0"),
+        (("controller.minReplicas=2",), "2"),
+        (("redis.replicas=3",), "1"),
+        (("redis.replicas=3", "controller.minReplicas=0"), "1"),
+        (("redis.replicas=3", "controller.minReplicas=2"), "2"),
+    ],
+)
+def test_the_controller_gets_a_number_of_replicas_only_if_one_is_written_or_the_chart_has_replicas(values, number):
+    assert env(render("", *values)).get("KONDUCTOR_MIN_REPLICAS") == number
 
 
 def test_a_change_of_the_configuration_restarts_redis() -> None:

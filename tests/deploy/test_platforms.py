@@ -94,6 +94,20 @@ def test_aks_leaves_the_webhooks_alone_and_they_spare_only_its_namespaces(given)
         assert others == [{"key": "kubernetes.azure.com/managedby", "operator": "NotIn", "values": ["aks"]}]
 
 
+def test_a_policy_covers_each_namespace_that_the_webhook_ignores_and_goes_with_the_release():
+    rendered = documents(template(CHART, "--namespace", "elsewhere"))
+    policy, *bindings = (each for each in rendered if each["metadata"]["name"].startswith("konductor-ignored-"))
+    (webhook, *_) = named(rendered, "MutatingWebhookConfiguration", "konductor-webhook")["webhooks"]
+    ignored = {term["key"]: term["values"] for term in webhook["namespaceSelector"]["matchExpressions"]}
+    opt_out = {"key": "konductor.io/enabled", "operator": "NotIn", "values": ignored.pop("konductor.io/enabled")}
+    assert policy["spec"]["matchConstraints"]["namespaceSelector"] == {"matchExpressions": [opt_out]}
+    assert [binding["spec"]["matchResources"]["namespaceSelector"]["matchExpressions"] for binding in bindings] == [
+        [{"key": key, "operator": "In", "values": values}] for key, values in ignored.items()
+    ]
+    assert "elsewhere" in ignored["kubernetes.io/metadata.name"]
+    assert not any("annotations" in each["metadata"] for each in (policy, *bindings))  # as helm.sh/resource-policy
+
+
 @pytest.mark.parametrize("component", ["controller", "webhook"])
 def test_extra_env_replaces_a_variable_of_the_chart_and_no_other(component):
     secret = {"secretKeyRef": {"name": "ours", "key": "url"}}

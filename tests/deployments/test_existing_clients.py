@@ -49,14 +49,14 @@ def test_the_tls_files_of_a_client_are_used(made):
 
 
 @pytest.mark.server
-def test_a_tenant_sends_no_command_that_it_may_not(made):
+def test_the_only_forbidden_command_that_a_tenant_sends_is_info(made):
     server = made(TenantServer, "valkey")
     for given in (server.url, redis.Redis.from_url(server.url)):
         tour(given)
     for given in (server.url, redis.asyncio.Redis.from_url(server.url)):
         tour_async(given)
     with server.client() as client:
-        assert client.execute_command("ACL", "LOG") == []
+        assert {entry["object"] for entry in client.acl_log()} == {"info"}
 
 
 @pytest.mark.server

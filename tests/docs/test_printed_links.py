@@ -1,40 +1,48 @@
-"""Pages that programs and charts name still have what was promised, or a pointer to it. Releases cannot be edited."""
+"""Pages that the present code and the previous release name have what was promised, or a pointer to it."""
 
 from __future__ import annotations
 
 import re
+import subprocess
+
+import pytest
 
 from tests.docs.blocks import ROOT
 from tests.docs.headings import anchors
+from tests.support import needs
+from tools.releases import previous
 
-# The link, and words that its page or section must have. Never remove the row of a release.
-PRINTED = [
-    # 0.1.0
-    ("annotations.md", "konductor.io/"),
+SHIPPED = ("konductor_core", "koncli", "sidecar", "webhook", "deploy")
+LINK = r"docs/[a-z0-9./-]+\.md(#[a-z0-9-]+)?"
+
+# A link, and words that its page or section must have. A row goes once neither version prints its link.
+PROMISED = [
+    ("bypass.md", "Start the waiting pods"),
+    ("clusters.md", "konductor-controller take-over"),
     ("deployments.md", "Functions"),
     ("every-night.md", "keyed"),
+    ("external-redis.md", "ACL SETUSER"),
     ("high-availability.md", "delete statefulset konductor-redis"),
     ("high-availability.md", "redis.replicas=1"),
     ("how-injection-works.md", "wait-mode"),
     ("incidents.md", "KonductorDown"),
-    ("install.md", "(upgrades.md#upgrade)"),
-    ("install.md", "kubectl delete -k"),
+    ("install.md", "make deploy"),
     ("library.md", "Settings"),
-    ("operations.md", "(incidents.md)"),
-    ("operations.md#backup-and-restore", "(#enlarge-the-redis-volume)"),
+    ("operations.md#enlarge-the-redis-volume", "redis.persistence.size"),
     ("redis.md", "+fcall"),
     ("security.md", "controller.quotas.memory"),
     ("security.md", "webhook.clientCA"),
-    ("security.md#scripts", "(upgrades-from-older-releases.md#script-rights)"),
-    # 0.3.0
-    ("clusters.md", "konductor-controller take-over"),
-    ("holds.md", "States"),
-    ("upgrades.md", "(upgrades-from-older-releases.md#script-rights)"),
-    # 0.4.0
-    ("external-redis.md", "ACL SETUSER"),
-    ("operations.md#enlarge-the-redis-volume", "redis.persistence.size"),
-    ("upgrades-from-0.1.md", "endless script"),
+    ("upgrades-from-older-releases.md", "endless script"),
 ]
+
+
+def links_in(*commit):
+    """Return the links to the manual in the code and the chart of a commit, or else of the working tree."""
+    command = [needs.program("git"), "grep", "-IohE", LINK, *commit, "--", *SHIPPED]
+    found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    if found.returncode > 1:  # 1 means that nothing matches
+        needs.skip("the code of earlier releases", "git fetch --unshallow --tags")
+    return {link.removeprefix("docs/") for link in found.stdout.split()}
 
 
 def text_at(link):
@@ -49,5 +57,12 @@ def text_at(link):
     return " ".join(text.split())
 
 
+@pytest.mark.parametrize("commit", [(), (previous(),)], ids=["present", "previous"])
+def test_every_printed_link_leads_to_a_page_or_section(commit):
+    links = links_in(*commit)
+    assert links
+    assert sorted(link for link in links if not text_at(link)) == []
+
+
 def test_every_printed_link_leads_to_what_it_promises():
-    assert [(link, promised) for link, promised in PRINTED if promised not in text_at(link)] == []
+    assert [(link, promised) for link, promised in PROMISED if promised not in text_at(link)] == []

@@ -35,9 +35,9 @@ def user(server: Server, *more: str) -> str:
 
 
 def denied(server: Server) -> list[Any]:
-    """Return the reason and the object of each access that the server has denied so far."""
+    """Return the reason and the object of each access that the server has denied so far. INFO is optional."""
     with server.client(decode_responses=True) as admin:
-        return [(each["reason"], each["object"]) for each in admin.acl_log()]
+        return [(each["reason"], each["object"]) for each in admin.acl_log() if each["object"] != "info"]
 
 
 def test_the_rule_is_that_of_the_code() -> None:

@@ -98,10 +98,11 @@ def _is_of(row: list[str], kind: str) -> bool:
     return words(row[0]) != ["o"] or MARKS[kind] in row[2].split(" ") or f"`{MARKS[kind]}" in row[2]
 
 
-OF_KEYED = ("keyed", "keyttl", "newest", "reach", "resumes", "kept", "wanted")
+OF_KEYED = ("keyed", "keyttl", "defaultkeyttl", "newest", "reach", "resumes", "kept", "wanted")
 """Further fields in the hashes of keyed objects and of keys."""
 
 CONTROLLERS = (
+    "restoring:<token>",
     "origins",
     "functions",
     "users",
@@ -147,6 +148,8 @@ def _compete(k: Konductor) -> None:
     mutex = keys.ObjectKeys("ns", Kind.MUTEX, "m")
     for job in "abc":
         k.driver.call(AcquireRequest((mutex,), (1,), job, owner=Owner(), job=JobStamp(job)).call("wait"))
+    k.mutex("env").define(on_conflict="KeepNewest", keyed=True)
+    k.mutex("env", key="production").lock().release()
     k.mutex("crowded").define()
     for number in range(101):
         crowded = keys.ObjectKeys("ns", Kind.MUTEX, "crowded")

@@ -137,6 +137,19 @@ def test_an_app_that_does_not_name_konductor_has_the_connection_and_its_pods_ide
     assert namespace("logs", "app", "--container=own").splitlines()[0].split() == ["mine"]
 
 
+def test_a_log_shipper_gets_the_password_only_in_a_labelled_namespace(namespace):
+    def connected():
+        made = annotated("report", "koncli barrier status b", arrive_barrier="b")
+        made["spec"]["containers"].append({"name": "shipper", "image": "fluent/fluent-bit"})
+        said = namespace("create", "--dry-run=server", "-o", "jsonpath={.spec}", "-f", "-", given=json.dumps(made))
+        spec, _ = json.JSONDecoder().raw_decode(said, said.index('{"containers"'))  # kubectl may print warnings too
+        return [each["name"] for each in spec["containers"] if "konductor-connection" in json.dumps(each)]
+
+    assert connected() == ["main", "shipper"]
+    namespace("label", "namespace", namespace.name, "konductor.io/enabled-")
+    assert connected() == ["main"]
+
+
 def test_a_pod_that_takes_only_the_url_from_the_secret_is_told_to_take_the_authority(namespace):
     namespace("label", "namespace", namespace.name, "konductor.io/enabled-")
     namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})

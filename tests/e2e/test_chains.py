@@ -27,17 +27,15 @@ def start(namespace, chain):
     for stage in chain.stages:
         script = f'[ -n "$FIXED" ] || {{ echo broken; exit {EXIT_CODE}; }}' if stage == chain.broken else "true"
         pod_spec = pod(stage, script, env=[FIXED])["spec"]
-        cron_job_uid = add_cron_job(namespace, stage, chain.job(stage, pod_spec)) if chain.has_cron_jobs else ""
+        cron_job_uid = add_cron_job(namespace, chain.cron_job(stage, pod_spec)) if chain.has_cron_jobs else ""
         jobs.append(chain.job(stage, pod_spec, cron_job_uid))
     namespace.apply(*jobs)
 
 
-def add_cron_job(namespace, name, job):
-    """Create the suspended CronJob of a Job, and return its uid."""
-    template = {"metadata": {"labels": job["metadata"]["labels"]}, "spec": job["spec"]}
-    spec = {"schedule": "30 23 * * *", "timeZone": "Etc/UTC", "suspend": True, "jobTemplate": template}
-    namespace.apply({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": spec})
-    return namespace.get(f"cronjob/{name}")["metadata"]["uid"]
+def add_cron_job(namespace, manifest):
+    """Create a CronJob, and return its uid."""
+    namespace.apply(manifest)
+    return namespace.get(f"cronjob/{manifest['metadata']['name']}")["metadata"]["uid"]
 
 
 def causes(namespace):

@@ -21,12 +21,17 @@ def hold_and_wait(namespace, **more):
 
 def test_an_outage_longer_than_the_ttl_gives_no_permit_to_a_waiter(namespace):
     token = hold_and_wait(namespace, ttl="15s")
+
+    def state():
+        return namespace("exec", "holder", "-c", "main", "--", "cat", "/var/run/konductor/grants/mutex-m/state").strip()
+
     system("scale", REDIS, "--replicas=0")
     try:
-        eventually("the keeper gives up", lambda: "is lost" in namespace("logs", "holder", "-c", "konductor-keeper"))
+        eventually("the TTL has passed without an answer", lambda: state() == "unknown")
     finally:
         system("scale", REDIS, "--replicas=1")
-    eventually("it holds again", lambda: "is kept again" in namespace("logs", "holder", "-c", "konductor-keeper"))
+    eventually("it holds again", lambda: state() == "held")
+    assert running(namespace, "holder")
     assert str(token) in namespace.run("asks", "koncli mutex status m -o json")
     assert not running(namespace, "waiter")
 

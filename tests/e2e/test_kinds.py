@@ -9,6 +9,7 @@ import pytest
 from tests.e2e.examples import history
 from tests.e2e.pods import annotated, ended, job
 from tests.e2e.programs import STAY, eventually, konductor, running, status
+from tests.support.turns import confirmed
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace
@@ -119,7 +120,7 @@ def test_the_higher_priority_goes_first_whoever_came_first(namespace: Namespace)
         namespace.until_status("semaphore/s", {"waiting": waiting})
     namespace("delete", "pod/holder", "--wait=false")
     ended(namespace, "low", "high")
-    order = [event["holder"] for event in history(namespace, "semaphore/s") if event["type"] == "granted"]
+    order = [event["holder"] for event in confirmed(history(namespace, "semaphore/s")) if event["type"] == "granted"]
     assert order == ["holder", "high", "low"]
 
 
@@ -146,8 +147,8 @@ def test_what_a_pod_asks_for_happens_when_its_lease_is_lost(namespace: Namespace
     state = "/var/run/konductor/grants/semaphore-s/state"
     goes_on = f"until grep -q lost {state}; do sleep 0.1; done; echo heard"
     namespace.apply(
-        annotated("goes-on", goes_on, acquire_semaphore="s", ttl="15s"),
-        annotated("deleted", STAY, acquire_semaphore="s", ttl="15s", on_lost="delete-pod"),
+        annotated("goes-on", goes_on, acquire_semaphore="s", ttl="15s", on_lost="continue"),
+        annotated("deleted", STAY, acquire_semaphore="s"),
     )
     eventually("both run", lambda: all(running(namespace, name) for name in ("goes-on", "deleted")))
     namespace.run("takes", "for each in goes-on deleted; do koncli semaphore force-release s $each; done")

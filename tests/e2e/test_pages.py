@@ -70,6 +70,7 @@ def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(s
         f"helm upgrade konductor deploy/chart --set redis.maxmemory=256mb --namespace {SYSTEM} --wait --timeout 3m",
         rollback.splitlines()[0].replace("REVISION", "1"),
         uninstall,
+        "! kubectl get validatingadmissionpolicy,validatingadmissionpolicybinding | grep ignored-namespaces",
         delete_rest,
     ):
         shell.check(f"(set -e; {script.strip()}); echo $?", ["…", "0"], page)

@@ -10,8 +10,9 @@ HANDFUL = [
     "lock=KeepNewest rivals=two-newer hold=barrier wait-mode=schedule early-release=yes",
     "work=indexed lock=slots shared=yes hold=barrier wait-mode=schedule event=paused",
     "lock=rwmutex behind=gate created=in-turn step=test app=fails",
-    "work=tool lock=semaphore keyed=yes several=yes on-lost=delete-pod on-term=exits-0 event=lease-lost",
+    "work=tool lock=semaphore keyed=yes several=yes on-term=exits-0 event=lease-lost",
     "behind=wait-for hold=job on-term=lingers event=eviction",
+    "acquire-for=default event=holder-cut-off",
 ]
 
 

@@ -124,6 +124,7 @@ def test_a_pod_keeps_its_place_and_its_permit_when_the_controller_is_killed_at_a
         steps["spec"]["initContainers"] = [
             {**steps["spec"]["containers"][0], "name": "slow", "command": ["sleep", "25"]}
         ]
+        steps["metadata"]["annotations"]["konductor.io/acquire-for"] = "main"
         namespace.apply(steps)
         eventually(lambda: _waiters(namespace) == ["p"], "the pod waits in the queue")
         namespace.apply(gpu_job("q"))

@@ -17,6 +17,7 @@ from tests.e2e.installation import without_controller
 from tests.e2e.leaders import LONG, eventually, kill_controller
 from tests.e2e.pods import annotated, ended
 from tests.e2e.programs import STAY, konductor, running
+from tests.support.turns import confirmed
 
 PERMITS, CAP, JOBS = 4, 2, 20
 
@@ -185,7 +186,7 @@ def test_guests_share_a_window(places, mode):
         team.apply(annotated("call", "true", acquire_namespace=host.name, acquire_semaphore="api", wait_mode=mode))
     for team in teams:
         ended(team, "call")
-    grants = [each for each in history(host, "semaphore/api") if each["type"] == "granted"]
+    grants = [each for each in confirmed(history(host, "semaphore/api")) if each["type"] == "granted"]
     assert sorted(each["holder"] for each in grants) == [f"@{team.name}/call" for team in teams]
     moments = [datetime.fromisoformat(each["at"]) for each in grants]
     assert all(later - earlier >= timedelta(seconds=5) for earlier, later in pairwise(moments))

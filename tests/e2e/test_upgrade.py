@@ -1,9 +1,8 @@
-"""A Helm upgrade from an earlier release's own chart and images, and the rollback: `make test-upgrade`."""
+"""A Helm upgrade from the previous release's own chart and images, and the rollback: `make test-upgrade`."""
 
 import io
 import json
 import os
-import re
 import subprocess
 import zipfile
 
@@ -16,17 +15,16 @@ from tests.e2e.cluster import SYSTEM, VERSION, install, kubectl, new_namespace, 
 from tests.e2e.pods import annotated, ended, job
 from tests.e2e.programs import konductor
 from tests.e2e.upgraded_waits import Waits
-from tests.e2e.way_out import commands, run
+from tests.e2e.way_out import commands
 from tests.support import needs
 from tests.support.servers import until
-from tools.releases import SEVENTH, SIXTH, releases, since
+from tools.cluster.images import MIRROR
 
 RELEASE = os.environ.get("KONDUCTOR_E2E_RELEASE", "")
-LACKS_BOUND_LEASES = RELEASE in set(releases()) - set(since(SIXTH))
-LACKS_SELECTORS = RELEASE in set(releases()) - set(since(SEVENTH))
-LACKS_OUTCOMES = RELEASE == SEVENTH
 STAY = "trap exit TERM; sleep 3600 & wait"
 TOKEN = "cat /var/run/konductor/grants/mutex-*/token"
+STATE = "cat /var/run/konductor/grants/mutex-*/state"
+IMAGES = {"earlier": f"{SLIM_IMAGE}:{RELEASE}", "present": MIRROR}
 STEP = {"run": "v1", "acquire_mutex": "staging", "hold_until": "barrier/tested"}
 OBJECTS = ("mutex/queue", "mutex/staging", "semaphore/databases", "semaphore/api")
 
@@ -144,18 +142,14 @@ def waits_after_upgrade(earlier, later):
 
 
 def waits_after_rollback(namespace, earlier, later):
-    """Continue the waits beside the outcomes and proofs, and then delete those as the guide says."""
+    """Continue the waits beside the outcomes and proofs, and then lose those, which started apps must survive."""
     sorts = namespace("get", "waitrecords", "-o", r"jsonpath={..labels.konductor\.io/record}")
     assert set(sorts.split()) == {"outcome", "proof"}
     later.replace_started_pods()
     later.finish_last_job()
-    if LACKS_OUTCOMES:
-        later.repeat_seed()
     later.starts("partial")
 
-    guide = (ROOT / "docs/upgrades-from-older-releases.md").read_text(encoding="utf-8")
-    (delete,) = re.findall(r"kubectl delete waitrecords [^`\n]+", guide)
-    assert "deleted" in run(namespace, delete)
+    assert "deleted" in namespace("delete", "waitrecords", "--selector=konductor.io/record")
     earlier.replace_started_pods()
     later.replace_started_pods()
     logs = kubectl("-n", SYSTEM, "logs", "--selector=app.kubernetes.io/component=controller", "--tail=-1")
@@ -178,8 +172,7 @@ def test_an_upgrade_and_a_rollback_keep_locks_queues_waiting_pods_and_wait_recor
     assert [slots for *_, slots in state["semaphore/databases"]["holders"]] == [["a"]]
     assert (state["semaphore/api"]["pauses"], state["mutex/queue"]["waiters"]) == (["maintenance"], ["first", "second"])
     earlier, later = Waits(namespace, "earlier"), Waits(namespace, "later")
-    if not LACKS_SELECTORS:
-        earlier.begin()
+    earlier.begin()
 
     upgrade()
     assert queue_up(namespace, "third", 3).endswith(VERSION)
@@ -188,8 +181,7 @@ def test_an_upgrade_and_a_rollback_keep_locks_queues_waiting_pods_and_wait_recor
     namespace.apply(job("migrate", annotated("migrate", TOKEN, **STEP)))
     namespace("wait", "--for=condition=Complete", "job/migrate", "--timeout=120s")
     assert token(namespace, "job/migrate") == token(namespace, "job/deploy")
-    if not LACKS_SELECTORS:
-        waits_after_upgrade(earlier, later)
+    waits_after_upgrade(earlier, later)
 
     namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": "2h"}}')
     (save,) = (block.text for block in blocks("docs/backup.md") if "> objects.yaml" in block.text)
@@ -200,28 +192,89 @@ def test_an_upgrade_and_a_rollback_keep_locks_queues_waiting_pods_and_wait_recor
     namespace.apply(annotated("bare-waiter", TOKEN, acquire_mutex="bare", sidecar="false"))
     namespace.until_status("mutex/bare", {"waiting": 1})
     helm("rollback", "konductor")
-    if LACKS_BOUND_LEASES:
-        assert "sidecar" in namespace.refused(annotated("bare-new", TOKEN, acquire_mutex="bare", sidecar="false"))
     assert queue_up(namespace, "fourth", 4).endswith(RELEASE)
     state["mutex/queue"]["waiters"].append("fourth")
     assert leases_and_queues(namespace) == state
-    if not LACKS_SELECTORS:
-        waits_after_rollback(namespace, earlier, later)
+    waits_after_rollback(namespace, earlier, later)
 
     finish_work(namespace)
 
     assert namespace.get("mutex/bare")["status"]["holder"] == "bare-holder"
     namespace("delete", "pod/bare-holder")
     namespace.until_status("mutex/bare", {"waiting": 0})
-    if LACKS_BOUND_LEASES:
-        assert namespace.get("pod/bare-waiter")["spec"]["schedulingGates"]
-    else:
-        ended(namespace, "bare-waiter")
+    ended(namespace, "bare-waiter")
 
     upgrade()
-    ended(namespace, "bare-waiter")
     kubectl("apply", "-f", str(tmp_path / "objects.yaml"))
     assert namespace.get("mutex/queue")["spec"]["maxHold"] == "2h"
     assert leases_and_queues(namespace)["semaphore/databases"] == state["semaphore/databases"]
-    if not LACKS_SELECTORS:
-        waits_after_second_upgrade(later, tmp_path)
+    waits_after_second_upgrade(later, tmp_path)
+
+
+def init_names(namespace, name):
+    return [container["name"] for container in namespace.get(f"pod/{name}")["spec"]["initContainers"]]
+
+
+def queue_with_images(namespace, mutex, releases=tuple(IMAGES)):
+    """Leave a holder and a waiter with each release's image, as the running webhook injects them."""
+    for release in releases:
+        name, image = f"{mutex}-{release}", IMAGES[release]
+        namespace.apply(konductor("Mutex", name), annotated(f"{name}-holder", STAY, acquire_mutex=name, image=image))
+        namespace("wait", "--for=condition=Ready", f"pod/{name}-holder", "--timeout=120s")
+        namespace.apply(annotated(f"{name}-waiter", TOKEN, acquire_mutex=name, image=image))
+        namespace.until_status(f"mutex/{name}", {"waiting": 1})
+
+
+def finish_queues(namespace, mutex, releases=tuple(IMAGES)):
+    """Check that the holders of `queue_with_images` were never disturbed, and that their waiters follow them."""
+    for release in releases:
+        name = f"{mutex}-{release}"
+        status = namespace.get(f"pod/{name}-holder")["status"]
+        assert not any(run["restartCount"] for run in (*status["initContainerStatuses"], *status["containerStatuses"]))
+        assert namespace("exec", f"{name}-holder", "-c", "main", "--", "sh", "-c", STATE).strip() == "held"
+        assert namespace.get(f"pod/{name}-waiter")["status"]["phase"] == "Pending"
+        namespace("delete", f"pod/{name}-holder")
+        ended(namespace, f"{name}-waiter")
+
+
+def assert_releases_early(namespace, name):
+    """Check that a pod has had the usual containers, and has released its mutex `early` when its app exited."""
+    ended(namespace, name)
+    assert init_names(namespace, name) == ["konductor-keeper", "konductor-acquire"]
+    assert namespace("logs", name, "-c", "main").strip() == "held"
+    assert "containers have exited\nmutex/early: released" in namespace("logs", name, "-c", "konductor-keeper")
+
+
+@pytest.mark.timeout(1200)
+def test_pods_that_name_the_image_of_either_release_work_with_the_webhook_of_either(namespace):
+    def early_pod(name, image):
+        return annotated(name, f"sleep 2; {STATE}", acquire_mutex="early", early_release="true", image=image)
+
+    namespace.apply(konductor("Mutex", "early"))
+    # Only the present controller loads the Redis Functions that the present image calls, so this pod may wait for it.
+    namespace.apply(konductor("Mutex", "ahead"), annotated("ahead", TOKEN, acquire_mutex="ahead", image=MIRROR))
+    queue_with_images(namespace, "before", ["earlier"])
+    namespace.apply(early_pod("saved", IMAGES["earlier"]))
+    ended(namespace, "saved")
+    saved = namespace.get("pod/saved")
+    namespace("delete", "pod/saved")
+
+    upgrade()
+    ended(namespace, "ahead")
+    finish_queues(namespace, "before", ["earlier"])
+    for release, image in IMAGES.items():
+        namespace.apply(early_pod(release, image))
+        assert_releases_early(namespace, release)
+    metadata = {field: saved["metadata"][field] for field in ("name", "labels", "annotations")}
+    del saved["metadata"], saved["status"]
+    metadata["annotations"].pop("kubectl.kubernetes.io/last-applied-configuration", None)
+    namespace.apply({**saved, "metadata": metadata})
+    assert_releases_early(namespace, "saved")
+    queue_with_images(namespace, "after")
+
+    helm("rollback", "konductor")
+    finish_queues(namespace, "after")
+    queue_with_images(namespace, "back")
+
+    upgrade()
+    finish_queues(namespace, "back")

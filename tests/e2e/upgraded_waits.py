@@ -48,11 +48,6 @@ class Waits:
         self.namespace("patch", f"job/{self.run}-last", "-p", '{"spec": {"suspend": false}}')
         self.starts("named", "selecting")
 
-    def repeat_seed(self):
-        """Show that `partial` needs its deleted Job again, and run that Job."""
-        assert self._pod("partial")["spec"].get("schedulingGates")
-        self.namespace.apply(self._job("seed"))
-
     def scale_up_idle_app(self):
         self.namespace("scale", f"deployment/{self.run}-idle", "--replicas=1")
         self.starts("idle")
@@ -91,12 +86,10 @@ class Waits:
         eventually(f"{apps} have an Event with {text!r}", lambda: all(map(has_event, apps)))
 
     def _is_recorded(self, app_name, job_name):
-        """Tell if a Job's success is stored for an app: as a partial record of 0.5.0, or as an outcome with a proof."""
+        """Return whether a Job's success is stored for an app, as an outcome with a proof."""
         app_name, job_name = self._names([app_name, job_name])
         records = self._items("waitrecords")
         own = [record["spec"] for record in records if record["metadata"]["name"].startswith(app_name)]
-        if any(f"{self.namespace.name}/job/{job_name}=Complete" in spec["passed"] for spec in own):
-            return True
         proofs = [spec["proof"] for spec in own if "proof" in spec]
         outcomes = [record["spec"]["outcome"] for record in records if "outcome" in record["spec"]]
         return any(

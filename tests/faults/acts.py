@@ -118,7 +118,7 @@ class Member:
         once, ref = self.k.once(ONCE), f"once/{ONCE}"
         self.link.say("asks", object=ref, holder=holder)
         try:
-            run = yield partial(once.begin, holder=holder)
+            run = yield partial(once.begin, holder=holder, renew=False)  # a run that it forgets must expire
         except AlreadyDone:
             return
         self._say_held(ref, run)

@@ -49,7 +49,7 @@ class Loss(NamedTuple):
     lost_arrivals: int
 
 
-def measure(lag_ms: int, min_replicas: int, *, cut_off: bool = False) -> Loss:
+def measure(lag_ms: int, min_replicas: int | None, *, cut_off: bool = False) -> Loss:
     """Run one round in which the master is killed, and its replica promoted by hand.
 
     A master that is `cut_off` has lost its replica a second before.
@@ -75,7 +75,7 @@ def measure(lag_ms: int, min_replicas: int, *, cut_off: bool = False) -> Loss:
             return _compare(client, *told)
 
 
-def measure_sentinel(min_replicas: int, *, ordered: bool) -> Loss:
+def measure_sentinel(min_replicas: int | None, *, ordered: bool) -> Loss:
     """Run one round in which a Sentinel promotes the replica: told to, or because the master was killed."""
     with SentinelSet("redis", _directory()) as sentinels:
         before = sentinels.master
@@ -96,7 +96,7 @@ def _compare(client: redis.Redis, grants: set[str], arrivals: set[str]) -> Loss:
     return Loss(len(grants), len(grants - set(leases)), len(arrivals), len(arrivals - set(arrived)))
 
 
-def _use(url: str, min_replicas: int, strike: Callable[[], None]) -> tuple[set[str], set[str]]:
+def _use(url: str, min_replicas: int | None, strike: Callable[[], None]) -> tuple[set[str], set[str]]:
     """Acquire and arrive until `strike` has returned; return what was acknowledged."""
     settings = Settings.load({"redis_url": url, "namespace": NAMESPACE, "min_replicas": min_replicas, "retries": 0})
     with Konductor(settings=settings) as k:
@@ -146,16 +146,17 @@ def _directory() -> Path:
 def main(rounds: int) -> None:
     """Print a table."""
     print(f"{rounds} rounds each, {time.strftime('%Y-%m-%d')}: acknowledged, and lost with the master")  # noqa: T201
-    ways: list[tuple[str, Callable[[int], Loss]]] = [
+    ways: list[tuple[str, Callable[[int | None], Loss]]] = [
         *((f"by hand, link {lag} ms", partial(measure, lag)) for lag in LAGS_MS),
         ("Sentinel, master killed", partial(measure_sentinel, ordered=False)),
         ("Sentinel, told to", partial(measure_sentinel, ordered=True)),
     ]
     for way, once in ways:
-        for replicas in (0, 1):
+        for replicas in (0, None):
+            setting = "by default" if replicas is None else f"KONDUCTOR_MIN_REPLICAS={replicas}"
             total = Loss(*map(sum, zip(*(once(replicas) for _ in range(rounds)), strict=True)))
             print(  # noqa: T201
-                f"{way}, KONDUCTOR_MIN_REPLICAS={replicas}: {total.lost_grants} of {total.grants} grants, "
+                f"{way}, {setting}: {total.lost_grants} of {total.grants} grants, "
                 f"{total.lost_arrivals} of {total.arrivals} arrivals",
                 flush=True,
             )

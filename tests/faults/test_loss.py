@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.faults.judge import say
 from tests.faults.measure import measure, measure_sentinel
 
@@ -23,9 +25,10 @@ def test_without_that_a_failover_loses_what_was_on_its_way_to_the_replica() -> N
     assert loss.lost_arrivals > 0
 
 
-def test_a_former_master_that_still_takes_writes_is_not_believed_when_replicas_must_acknowledge() -> None:
+@pytest.mark.parametrize("min_replicas", [1, None])
+def test_a_former_master_that_still_takes_writes_is_not_believed_when_replicas_must_acknowledge(min_replicas) -> None:
     """A Sentinel is told to replace it, and demotes it only after some time."""
-    loss = measure_sentinel(min_replicas=1, ordered=True)
+    loss = measure_sentinel(min_replicas, ordered=True)
     say(str(loss))
     assert loss.grants > 0
     assert loss.arrivals > 0

@@ -59,6 +59,11 @@ def hand_over(former: Server, later: Server) -> None:
         until(lambda: new.info("replication")["role"] == "master", "the new server is the master")
 
 
+def replicas_after_a_call(k):
+    k.mutex("m").status()
+    return k.driver.deployment.options.replicas
+
+
 def test_under_load_holders_keep_waiters_go_on_and_nothing_is_held_twice(
     fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -203,12 +208,12 @@ def test_a_running_program_follows_to_sentinels_with_their_password_and_replicas
             for name, text in {"min-replicas": "1", "sentinel-username": "pods", "sentinel-password": "secret"}.items():
                 (tmp_path / name).write_text(text)
             container.mount(sentinels.url)
-            until(lambda: k.mutex("m").status() and k.driver.replicas == 1, "the files are read")
+            until(lambda: replicas_after_a_call(k) == 1, "the files are read")
             (tmp_path / "min-replicas").unlink()  # the new master will have no replica
             former = sentinels.master
             former.kill()
             sentinels.await_other_master(former)
-            until(lambda: k.mutex("m").status() and not k.driver.replicas, "the files are read again")
+            until(lambda: replicas_after_a_call(k) is None, "the files are read again")
             assert held.release() == "released"
 
 
@@ -228,7 +233,10 @@ def test_a_waiter_needs_the_replicas_of_the_moment_of_its_grant(fresh_server, tm
         wait = pool.submit(k.mutex("m").lock, timeout=20)
         until(lambda: other.mutex("m").status().waiting, "it waits")
         (tmp_path / "min-replicas").write_text(after)
-        until(lambda: k.mutex("m").status() and k.driver.replicas == len(after), "the files are read")
+        until(
+            lambda: replicas_after_a_call(k) == (1 if after else None),
+            "the files are read",
+        )
         held.release()
         if after:
             with pytest.raises(Unavailable, match="0 of 1 replicas"):

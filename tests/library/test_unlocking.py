@@ -87,7 +87,7 @@ def test_a_handle_forgets_leases_that_were_left_to_expire(k):
     many, leases = k.semaphore("many"), weakref.WeakSet()
     many.define(1000)
     for _ in range(300):
-        leases.add(lease := many.acquire())
+        leases.add(lease := many.acquire(renew=False))
         lease._state.deadline = 0
     gc.collect()
     assert len(leases) < 100

@@ -15,6 +15,7 @@ from konductor_core import Konductor
 from konductor_core.values.guests import split_guest
 from tests.local.running import bare_pod, deployment, job, konductor
 from tests.local.teams import HOST, connections, guest, host, placed
+from tests.support.turns import confirmed
 
 if TYPE_CHECKING:
     from tests.local.running import Local, Manifest
@@ -35,7 +36,7 @@ def test_the_teams_of_the_example_keep_to_the_permits_and_to_the_cap(local: Loca
     result = local.start_files(str(EXAMPLE), "--redis-url", valkey_server.url, "--keep", *LIMITED).finish()
     assert (result.code, result.err) == (0, ""), result
     with Konductor(valkey_server.url, namespace=HOST) as k:
-        events = k.semaphore("connections").events()
+        events = confirmed(k.semaphore("connections").events())
     held: Counter[str] = Counter()
     for event in events:
         held[split_guest(event.holder or "")[0]] += {"granted": 1, "released": -1}.get(event.type, 0)

@@ -14,6 +14,7 @@ from koncli.execution.processes import descendants
 from konductor_core.values.amounts import mode_of
 from tests.local.control.annotated import PIPELINES, after_waiters, k, moments, run_on
 from tests.support.past import decided
+from tests.support.turns import confirmed, grants
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
@@ -34,7 +35,7 @@ def run_example(k: Konductor, local: Local, name: str, *options: str) -> str:
 
 def test_one_of_three_replicas_migrates_and_takes_over_a_migration_that_failed(local: Local, k: Konductor) -> None:
     said = run_example(k, local, "database-migrations")
-    events = k.once("schema-v3").events()
+    events = confirmed(k.once("schema-v3").events())
     assert len(moments(events, "granted")) == 2
     assert len(moments(events, "failed")) == len(moments(events, "completed")) == 1
     assert said.count("migrated from version 0 to 3") == 1
@@ -44,7 +45,7 @@ def test_one_of_three_replicas_migrates_and_takes_over_a_migration_that_failed(l
 
 def test_migrations_take_turns_at_a_mutex_and_the_shop_waits_for_the_first_success(local: Local, k: Konductor) -> None:
     said = run_example(k, local, "database-migrations/annotated")
-    events = k.mutex("schema").events()
+    events = confirmed(k.mutex("schema").events())
     held = moments(events, "granted"), moments(events, "released")
     assert len(held[0]) == len(held[1]) == 3
     assert all(released <= granted for released, granted in zip(held[1], held[0][1:], strict=False))
@@ -58,14 +59,14 @@ def test_migrations_take_turns_at_a_mutex_and_the_shop_waits_for_the_first_succe
 def test_no_query_meets_a_build_and_the_disk_bears_what_it_can(style: str, local: Local, k: Konductor) -> None:
     said = run_example(k, local, style)
     held: dict[str | None, int] = {}
-    for event in k.rwmutex("index").events():
+    for event in confirmed(k.rwmutex("index").events()):
         if event.type == "granted":
             held[event.holder] = event.permits or 0
             assert len(held) == 1 or "write" not in {mode_of(permits) for permits in held.values()}
         elif event.type == "released":
             del held[event.holder]
     assert not held
-    assert k.semaphore("disk").status().counters["grants"] == k.rwmutex("index").status().counters["grants"] == 6
+    assert len(grants(k.semaphore("disk"))) == len(grants(k.rwmutex("index"))) == 6
     assert said.count("built version") == 2
     assert len(re.findall(r"query\] (version|no index yet)", said)) == 4
 
@@ -73,8 +74,7 @@ def test_no_query_meets_a_build_and_the_disk_bears_what_it_can(style: str, local
 def test_each_release_is_deployed_and_tested_under_one_grant(local, k):
     steps = re.findall(r"\] (deployed|tested) (v4.)", run_example(k, local, "staging-releases"))
     assert [step for step, _ in steps] == ["deployed", "tested", "tested"] * 2
-    status = k.mutex("staging").status()
-    assert (status.counters["grants"], status.phase) == (2, "Unlocked")
+    assert (len(grants(k.mutex("staging"))), k.mutex("staging").status().phase) == (2, "Unlocked")
 
 
 def test_twelve_tests_share_three_named_databases(local, k):
@@ -86,7 +86,7 @@ def test_a_vendor_never_refuses_a_call_of_pods_that_share_its_quota(local: Local
     said = run_example(k, local, "vendor-quota")
     assert said.count(" EUR") == 15
     assert "refused" not in said
-    assert k.semaphore("vendor-api").status().counters["grants"] == 15
+    assert len(grants(k.semaphore("vendor-api"))) == 15
 
 
 @pytest.mark.parametrize("style", ["map-reduce", "map-reduce/annotated"])
@@ -108,7 +108,7 @@ def test_nights_that_overlap_have_their_own_numbers_and_monday_waits_for_its_lat
     style: str, local: Local, k: Konductor, tmp_path: Path
 ) -> None:
     extract = PIPELINES / "nightly-pipeline/bin/extract-sales"
-    said = run_example(k, local, style, after_waiters(tmp_path, extract, ("extract-complete", "2026-12-14", 1)))
+    said = run_example(k, local, style, after_waiters(k, tmp_path, extract, ("extract-complete", "2026-12-14", 1)))
     for night, total in {"14": "4,203", "15": "4,503", "16": "4,803"}.items():
         assert f"2026-12-{night}: {total} sales in 3 shops" in said
     (monday,), (wednesday,) = (
@@ -124,6 +124,7 @@ def test_another_replica_leads_once_the_leader_is_killed(local: Local) -> None:
     files = (str(PIPELINES / "leader-election" / name) for name in ("lease.yaml", "storage.yaml", "scheduler.yaml"))
     run = local.start_files(*files, "--path", str(PIPELINES / "leader-election" / "bin"), "--stay")
     run.wait_for("leads with token")
+    run.wait_for("waiting 2")  # or the restarted leader may be the first to ask
     programs = {pid: Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0") for pid in descendants(run.process.pid)}
     (leader,) = [pid for pid, program in programs.items() if program[1:2] and program[1].endswith(b"/run-schedule")]
     os.kill(leader, signal.SIGKILL)
@@ -138,7 +139,7 @@ def test_another_replica_leads_once_the_leader_is_killed(local: Local) -> None:
 @pytest.mark.parametrize("style", ["leader-election", "leader-election/annotated"])
 def test_another_replica_leads_once_the_leader_is_deposed(style: str, local: Local, k: Konductor) -> None:
     said = run_example(k, local, style)
-    events = k.lease("scheduler-leader").events()
+    events = confirmed(k.lease("scheduler-leader").events())
     first, second = [event for event in events if event.type == "granted"][:2]
     (deposed,) = moments(events, "force-released")
     assert first.at_ms <= deposed <= second.at_ms

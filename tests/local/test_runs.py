@@ -56,8 +56,9 @@ def test_containers_inherit_only_path_home_lang_and_term(local: Local) -> None:
             "KONDUCTOR_ARRIVAL_NAME",
             "KONDUCTOR_CONFIG",
             "KONDUCTOR_JOB_STAMP",
+            "KONDUCTOR_LOCAL_CONTAINER",
+            "KONDUCTOR_LOCAL_RUN",
             "KONDUCTOR_NAMESPACE",
-            "KONDUCTOR_REDIS_URL",
         ),
         *("KONDUCTOR_NODE_NAME", "KONDUCTOR_POD_NAME", "KONDUCTOR_POD_NAMESPACE", "KONDUCTOR_POD_UID"),
         *("NODE_NAME", "POD_NAME", "POD_NAMESPACE", "POD_UID"),
@@ -292,3 +293,21 @@ def test_bad_options_are_refused(local: Local, args: tuple[str, ...], code: int,
     result = local.run(job("work", "true"), args=args)
     assert (result.code, result.out) == (code, "")
     assert words in result.err
+
+
+@pytest.mark.parametrize("locks", [["koncli", "mutex", "lock", "m"], ["sh", "-c", "koncli mutex lock m; true"]])
+def test_an_init_container_locks_and_the_app_unlocks_three_ttls_later(locks: list[str], local: Local) -> None:
+    init = [{"name": "lock", "image": "none", "command": locks}]
+    app = "sleep 3; koncli mutex lock m; echo again $?; koncli mutex unlock m"
+    result = local.run(konductor("Mutex", "m", ttl="1s"), job("work", app, init=init))
+    assert result.code == 0, result
+    assert "held until pod work-" in result.said("lock")[0]
+    assert f"again {0 if locks[0] == 'koncli' else 4}" in result.said()
+
+
+def test_a_restarted_container_gets_its_lock_again_which_ends_with_the_pod(local: Local) -> None:
+    script = f"{TRY} koncli mutex lock m || exit 9; test $n -gt 0"
+    first = job("first", script, restartPolicy="OnFailure", **SCRATCH)
+    result = local.run(konductor("Mutex", "m"), first, job("second", "koncli mutex lock m; true"))
+    assert result.code == 0, result
+    assert sum(line.startswith("locked mutex/m") for line in result.said()) == 3

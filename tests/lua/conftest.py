@@ -30,6 +30,11 @@ def real_bench(running: Any) -> Bench:
 
 
 @pytest.fixture(autouse=True)
+def _no_renewals(no_renewals: None) -> None:
+    """Only the tests call Redis."""
+
+
+@pytest.fixture(autouse=True)
 def _no_pod(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("POD_NAME", "POD_UID", "NODE_NAME", "KONDUCTOR_HOLDER", "KONDUCTOR_ARRIVAL_ID"):
         monkeypatch.delenv(name, raising=False)

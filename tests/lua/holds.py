@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover, recover_keyed
+from konductor_core.controller.objects.recovered_state import recover, recover_keyed
 from konductor_core.flows import holds
 from konductor_core.flows.maintenance import restore
 from konductor_core.values.identity import Kind

@@ -32,7 +32,7 @@ class Parked:
         )
 
     def ask(self) -> str:
-        return self.bench.k.driver.run(parked.ask(self.request))
+        return self.bench.k.driver.run(parked.ask(self.request))[0]
 
     @property
     def standing(self) -> ParkedState:

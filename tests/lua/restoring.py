@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.maintenance import restore as recovery
 
 if TYPE_CHECKING:

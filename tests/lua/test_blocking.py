@@ -23,6 +23,11 @@ SOON = 15.0
 """Seconds: less than the heartbeat of 25, so that only a message can have ended a wait."""
 
 
+@pytest.fixture(autouse=True)
+def _no_renewals() -> None:
+    """Unlike the other tests of this folder, these need the renewals."""
+
+
 @pytest.fixture
 def pool() -> Iterator[ThreadPoolExecutor]:
     with ThreadPoolExecutor(8) as threads:

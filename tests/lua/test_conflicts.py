@@ -3,11 +3,12 @@
 import pytest
 
 from konductor_core import Superseded
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.maintenance import restore
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.members import JobStamp
 from tests.lua.conflicts import mutex_with, of_job
+from tests.lua.parked import Parked
 
 
 @pytest.mark.parametrize(
@@ -37,6 +38,23 @@ def test_the_requests_that_find_it_held(bench, on_conflict, arrivals, waiting, s
         stopped_by,
         on_conflict,
     )
+
+
+@pytest.mark.parametrize("entrants", ["expire", "are missing"])
+def test_an_unscheduled_pod_that_has_only_had_heartbeats_loses_to_a_newer_job(bench, entrants):
+    mutex = mutex_with(bench, "KeepNewest")
+    of_job(bench, 1).wait()
+    pod = Parked(bench, "job2-a", job=JobStamp("job2", 1_700_000_002_000))
+    pod.ask()
+    key = f"{bench.keys().meta}:entrants"
+    assert bench.client.pexpire(key, 10_000 if entrants == "expire" else 0)
+    assert pod.standing.state == Code.QUEUED
+    bench.clock.advance(20_000)
+    of_job(bench, 3).wait()
+    assert [waiter.holder for waiter in mutex.status().waiters] == ["job3-a"]
+    assert pod.standing.state == Code.LOST
+    with pytest.raises(Superseded):
+        pod.ask()
 
 
 def test_an_older_waiter_is_told_at_once_and_learns_the_winner(bench):

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core import Denied, InvalidInput, NotFound, WaitTimeout
 from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.errors import Failed
 from konductor_core.flows.maintenance import pod_arrivals, restore
 from konductor_core.values.identity import Kind

@@ -342,8 +342,8 @@ def test_a_gate_that_would_wait_for_itself_is_refused(bench: Bench) -> None:
     gate(bench, "gate/b", JOB, name="a")
     gate(bench, "gate/c", name="b")
     with pytest.raises(InvalidInput, match="gate/c waits for gate/a, which waits for gate/b, which waits for gate/c"):
-        gate(bench, JOB, "gate/a=Closed", name="c")
-    assert gate(bench, JOB, name="c").status().total == 1
+        gate(bench, JOB, "gate/a", name="c")
+    assert gate(bench, JOB, "gate/a=Closed", name="c").status().total == 2  # a user can close it
 
 
 def test_a_ring_through_another_namespace_is_refused(bench: Bench) -> None:

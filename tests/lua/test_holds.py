@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows import holds
 from konductor_core.flows.maintenance import restore
 from konductor_core.storage.reply_codes import Code
@@ -99,6 +99,17 @@ def test_replace_ends_a_hold_between_its_pods_and_its_later_pods_lose(bench, mut
     assert member(bench, "test", job=JobStamp("later", 3_000)).wait().winner == "barrier/tested/r2"
     tended(bench)
     assert bench.holders("y") == {}
+
+
+def test_a_resume_gives_the_mutex_of_a_hold_between_its_pods_to_the_newer_waiter(bench, mutex):
+    mutex.define("30s", on_conflict="Replace")
+    works(bench, "deploy", job=JobStamp("old", 1_000))
+    mutex.pause()
+    waiter = member(bench, "new", holder="barrier/tested/r2", job=JobStamp("new", 2_000))
+    assert waiter.wait().code == Code.QUEUED
+    mutex.resume()
+    assert "look" in waiter.messages()
+    assert waiter.wait().granted
 
 
 def test_keep_newest_lets_a_hold_that_has_begun_finish(bench, mutex):

@@ -55,7 +55,7 @@ def test_a_key_makes_room_once_its_use_has_ended_by_itself(bench, spec):
     define(bench, "semaphore", key_ttl="1h", **spec)
     bench.ask("a", name="x/used").attempt()
     fill(bench, "semaphore")
-    with pytest.raises(Denied, match=r"^semaphore/x has 10,000 keys in use, the limit$"):
+    with pytest.raises(Denied, match=r"^semaphore/x has 10,000 keys, the limit, and none can make room$"):
         bench.k.semaphore("x", key="new").acquire(timeout=0)
     assert not parts(bench)
     bench.clock.advance(601 * SECOND)

@@ -494,3 +494,14 @@ def test_keeping_a_key_prolongs_it_and_makes_none(bench, kind):
     assert bench.client.exists(*parts) == len(parts)
     bench.clock.advance(80_000)
     assert not bench.client.exists(*parts)
+
+
+@pytest.mark.parametrize("ttl", ["10s", 0])
+def test_the_longest_ttl_covers_the_leases_from_before_a_change_of_the_ttl(bench, ttl):
+    bench.semaphore(1, keyed=True, ttl="1h")
+    assert bench.ask("a", name="x/new").attempt().granted
+    bench.semaphore(1, keyed=True, ttl=ttl)
+    assert read_keys(bench, "semaphore").longest_ms == 3_600_000
+    bench.semaphore(1, keyed=True, ttl="2h")
+    assert bench.ask("a", name="x/other").attempt().granted
+    assert read_keys(bench, "semaphore").longest_ms == 7_200_000

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows.maintenance import dirty_set, reclaiming
+from konductor_core.flows.maintenance import dirty_set, namespace_markers, reclaiming
 from konductor_core.storage.reply_codes import Code
 from tests.lua.bench import NAMESPACE, UID
 
@@ -18,6 +18,18 @@ OTHER = "3f1c2f9e-0000-4000-8000-000000000002"
 
 def reclaim(bench: Bench, holder: str, token: int, uid: str) -> bool:
     return bench.k.driver.run(reclaiming.reclaim(bench.keys(), holder, token, uid))
+
+
+@pytest.mark.parametrize("is_lost_again", [False, True])
+def test_the_marker_is_set_only_if_the_token_of_its_own_restore_has_survived(bench: Bench, is_lost_again) -> None:
+    run = bench.k.driver.run
+    token = run(namespace_markers.begin_restore(NAMESPACE))
+    if is_lost_again:
+        bench.client.flushall()
+        run(namespace_markers.begin_restore(NAMESPACE))  # by another replica
+    for _ in range(2):  # as after a lost reply
+        run(namespace_markers.mark(NAMESPACE, NAMESPACE, token))
+        assert run(namespace_markers.is_marked(NAMESPACE)) != is_lost_again
 
 
 def test_the_lease_of_a_pod_that_is_gone_ends_and_the_next_gets_it(bench: Bench) -> None:

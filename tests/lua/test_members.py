@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from konductor_core import Konductor, LeaseLost
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.flows.maintenance import reclaiming, restore
 from konductor_core.settings.sharing import SharingPolicy

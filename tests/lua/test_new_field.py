@@ -6,7 +6,7 @@ import fakeredis
 import pytest
 
 from konductor_core import Konductor, models
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.maintenance.restore import restore
 from konductor_core.flows.protocol.objects import define
 from konductor_core.models.base import duration, text

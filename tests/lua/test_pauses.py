@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core import InvalidInput, NotFound, WouldBlock
 from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover, recover_keyed
+from konductor_core.controller.objects.recovered_state import recover, recover_keyed
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED

@@ -2,9 +2,10 @@
 
 import pytest
 
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover, recover_keyed
 from konductor_core.errors import KeyNeeded
 from konductor_core.flows.maintenance.restore import restore
+from konductor_core.models import SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from tests.lua.audit import keys_without_ttl
@@ -219,3 +220,76 @@ def test_a_waiter_that_leaves_a_once_does_not_end_the_key_whose_task_runs(bench)
     bench.clock.advance(60 * SECOND)
     assert once.keys().busy == 1
     run.complete()
+
+
+@pytest.mark.parametrize("owner", ["cli", "cr/1"])
+def test_the_waiters_of_keys_are_told_of_a_recreation(bench, owner):
+    semaphore = bench.k.semaphore("x")
+    semaphore.define_spec(SemaphoreSpec(permits=0, keyed=True), owner=owner)
+    waiters = [bench.ask("a", name=f"x/{key}") for key in ("k1", "k2")]
+    assert [waiter.wait().code for waiter in waiters] == 2 * [Code.QUEUED]
+    semaphore.delete(owner)
+    for waiter in waiters:
+        if waiter.messages():
+            assert not waiter.wait().granted
+    semaphore.define_spec(SemaphoreSpec(permits=1, keyed=True), owner="cr/2")
+    assert all(waiter.messages() and waiter.wait().granted for waiter in waiters)
+
+
+@pytest.mark.parametrize("window_ms", [None, 60_000])
+def test_the_waiters_of_keys_are_told_of_a_replacement(bench, window_ms):
+    semaphore = bench.k.semaphore("x")
+    semaphore.define_spec(SemaphoreSpec(permits=0, keyed=True), owner="cr/1")
+    waiters = [bench.ask("a", name=f"x/{key}") for key in ("k1", "k2")]
+    assert [waiter.wait().code for waiter in waiters] == 2 * [Code.QUEUED]
+    semaphore.define_spec(SemaphoreSpec(permits=1, keyed=True, window_ms=window_ms), owner="cr/2")
+    assert all(waiter.messages() and waiter.wait().granted for waiter in waiters)
+
+
+def test_a_recreated_resource_grants_no_key_whose_holders_a_restore_has_missed(bench):
+    semaphore, spec = bench.k.semaphore("x"), SemaphoreSpec(permits=1, keyed=True, ttl_ms=30 * SECOND)
+    semaphore.define_spec(spec, owner="cr/1")
+    state, _ = recover_keyed(semaphore.status().to_dict() | {"keys": [], "keysBusy": 1}, spec)
+    bench.client.flushall()
+    bench.k.driver.run(restore(bench.keys(), spec, {}, "cr/1", state))
+    semaphore.delete("cr/1")
+    semaphore.define_spec(spec, owner="cr/2")
+    assert not bench.ask("a", name="x/k").attempt().granted
+    bench.clock.advance(31 * SECOND)
+    assert bench.ask("a", name="x/k").attempt().granted
+
+
+def test_a_key_keeps_its_pause_if_a_recreation_ends_its_endless_lease(fake):
+    semaphore, spec = fake.k.semaphore("x"), SemaphoreSpec(permits=1, keyed=True)
+    semaphore.define_spec(spec, owner="cr/1")
+    assert fake.ask("a", name="x/k", ttl_ms=0).attempt().granted
+    fake.k.semaphore("x", key="k").pause("1h")
+    semaphore.delete("cr/1")
+    semaphore.define_spec(spec, owner="cr/2")
+    fake.clock.advance(600 * SECOND)
+    assert not fake.ask("b", name="x/k").attempt().granted
+
+
+def test_a_restore_that_comes_after_the_deletion_leaves_the_leases_to_a_successor(bench):
+    semaphore = bench.semaphore(1, owner="cr/1")
+    status = semaphore.status()
+    state, _ = recover(status.to_dict(), status.spec)
+    assert bench.ask("holder").attempt().granted
+    semaphore.delete("cr/1")
+    assert not bench.k.driver.run(restore(bench.keys("x"), status.spec, {}, "cr/1", state))
+    bench.semaphore(1, owner="cr/2")
+    assert not bench.ask("stranger").attempt().granted
+
+
+def test_a_restore_that_comes_after_the_deletion_leaves_the_leases_of_a_key_to_a_successor(bench):
+    semaphore = bench.semaphore(1, keyed=True, owner="cr/1")
+    assert bench.ask("holder", name="x/acme").attempt().granted
+    status = semaphore.status()
+    key_state, _ = recover(bench.k.semaphore("x", key="acme").status().to_dict(), status.spec)
+    state, _ = recover_keyed(status.to_dict(), status.spec)
+    semaphore.delete("cr/1")
+    run = bench.k.driver.run
+    assert not run(restore(bench.keys("x/acme"), status.spec, {}, "cr/1", key_state, within=status.epoch))
+    assert not run(restore(bench.keys("x"), status.spec, {}, "cr/1", state))
+    recreate(bench, permits=1)
+    assert not bench.ask("stranger", name="x/acme").attempt().granted

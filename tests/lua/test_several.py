@@ -321,6 +321,19 @@ def test_a_request_that_lost_the_shorter_of_its_leases_gives_back_the_longer(ben
     assert all(new > old for new, old in zip(again.tokens, first.tokens, strict=True))
 
 
+def test_an_ejected_request_leaves_the_place_of_its_holders_other_request(bench: Bench) -> None:
+    bench.semaphore(2, "x").acquire(2, holder="busy")
+    other_semaphore = bench.semaphore(1, "y")
+    assert bench.ask("a", several={"x": 2, "y": 1}).wait().object == "semaphore/x"
+    lease = other_semaphore.acquire(holder="busy")
+    other_request = bench.ask("a", name="y")
+    assert other_request.wait().code == Code.QUEUED
+    bench.semaphore(1, "x")
+    assert (bench.waiters("x"), bench.waiters("y")) == ([], ["a"])
+    lease.release()
+    assert other_request.wait().granted
+
+
 def test_a_resize_that_makes_it_impossible_ejects_a_request(two: Bench) -> None:
     take(two, "y")
     request = both(two, "a", 1, 2)

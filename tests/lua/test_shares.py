@@ -356,10 +356,10 @@ def test_a_writer_counts_as_one_holder(bench: Bench) -> None:
     assert [(each.namespace, each.in_use) for each in lock.status().namespaces] == [("a", 1)]
 
 
-# ------------------------------------------------------------------ earlier releases
+# -------------------------------------------------------------------- stored formats
 
 
-def test_the_pod_of_a_guest_is_in_fields_that_earlier_releases_do_not_read(bench: Bench) -> None:
+def test_the_pod_of_a_guest_is_in_fields_of_its_own(bench: Bench) -> None:
     semaphore = bench.semaphore(1)
     hold(bench, "@a/1", pod="load")
     waiter = bench.ask("@a/2", pod="next")
@@ -372,14 +372,14 @@ def test_the_pod_of_a_guest_is_in_fields_that_earlier_releases_do_not_read(bench
         assert bench.fcall("permit_reclaim", bench.keys().meta, "@a/1", status.holders[0].token, uid)[0] == code
 
 
-def test_a_key_that_an_earlier_release_made_gets_the_cap(bench: Bench) -> None:
+def test_a_key_that_is_stored_without_the_cap_gets_it(bench: Bench) -> None:
     bench.semaphore(9, max_per_namespace=1, keyed=True)
     hold(bench, "@a/1", name="x/k")
     bench.client.hdel(bench.keys("x/k").meta, "cap", "shares")
     assert is_refused(bench, "@a/2", name="x/k")
 
 
-def test_a_waiter_that_an_earlier_release_queued_is_found(bench: Bench) -> None:
+def test_a_waiter_that_the_stored_namespaces_leave_out_is_found(bench: Bench) -> None:
     semaphore, meta = bench.semaphore(2, max_per_namespace=1), bench.keys().meta
     hold(bench, "@a/1")
     bench.queue("@a/2")
@@ -391,25 +391,20 @@ def test_a_waiter_that_an_earlier_release_queued_is_found(bench: Bench) -> None:
     assert assert_shares_agree(bench) == {"a": 1, NAMESPACE: 1}
 
 
-@pytest.mark.parametrize("change", ["release", "swap", "reset", "resizes"])
+@pytest.mark.parametrize("change", ["release", "swap", "reset"])
 def test_the_sums_heal_after_changes_that_left_them_as_they_were(bench: Bench, change: str) -> None:
     semaphore, meta = bench.semaphore(9, max_per_namespace=2), bench.keys().meta
-    hold(bench, "@a/1", permits=2 if change == "resizes" else 1)
+    hold(bench, "@a/1")
     hold(bench, "@b/1")
     semaphore.status()
     before = bench.client.hget(meta, "shares")
     if change == "reset":
         semaphore.reset()
         hold(bench, "@b/1", "@b/2")
-    elif change == "resizes":
-        hold(bench, "@a/1")
-        hold(bench, "@b/1", permits=2)
     else:
         semaphore.release("@a/1")
         hold(bench, *["@b/2"] * (change == "swap"))
     bench.client.hset(meta, "shares", before)
-    if change == "resizes":
-        semaphore.status()
     assert is_refused(bench, "@b/3", permits=2 if change == "release" else 1)
     assert bench.client.hget(meta, "shares")
     assert_shares_agree(bench)

@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core import InvalidInput, NotFound, WouldBlock
 from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.maintenance import restore as recovery
 
 

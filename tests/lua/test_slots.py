@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core import Denied, InvalidInput
 from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover
+from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.models import SemaphoreSpec
 from konductor_core.storage.reply_codes import Code

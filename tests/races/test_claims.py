@@ -100,9 +100,9 @@ def test_a_lease_that_is_released_before_its_confirmation_is_answered_is_free(an
         assert not [key for key in client.scan_iter() if ":request:" in key], "nothing is left of the requests"
 
 
-def test_a_plain_acquire_returns_with_its_whole_ttl(any_server: Server, k: Konductor) -> None:
+def test_an_acquire_without_renewal_returns_with_its_whole_ttl(any_server: Server, k: Konductor) -> None:
     with Konductor(any_server.url, namespace="races") as waiter:
-        lease = wait_behind(k, waiter)
+        lease = wait_behind(k, waiter, renew=False)
         assert is_confirmed(k, "second")
         assert lease.expires_in > 500
 

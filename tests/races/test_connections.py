@@ -285,9 +285,10 @@ def test_a_server_that_evicts_keys_is_warned_of_once(fresh_server, caplog, maxme
 
     async def in_a_task():
         async with AsyncKonductor(server.url, namespace="races") as k:
-            await k.mutex("m").define()
+            await k.barrier("b").arrive("a")
 
     for _ in range(2):
         with Konductor(server.url, namespace="races") as k:
-            asyncio.run(in_a_task()) if is_async else k.mutex("m").define()
+            k.barrier("b").define(2)
+            asyncio.run(in_a_task()) if is_async else k.barrier("b").arrive("a")
     assert sum("maxmemory-policy volatile-lru" in each for each in caplog.messages) == warnings

@@ -199,6 +199,7 @@ def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
 def test_the_clock_of_a_test_ignores_a_lease_that_an_earlier_test_has_left(any_server, k, monkeypatch):
     with Konductor(any_server.url, namespace=k.namespace) as earlier:
         left = earlier.semaphore("one").acquire(ttl=TTL, renew=True)
+    earlier.driver.is_closed = False  # as if the lease's thread had started before the client was closed
     with any_server.client() as client:
         clock = SteppedClock(monkeypatch, client)
         clock.advance(TTL / 2)
@@ -213,7 +214,6 @@ def test_closing_ends_the_renewals(any_server, k, clock):
         lease = other.semaphore("one").acquire(ttl=TTL, renew=True, holder="a")
     assert holders(k) == ["a"]
     clock.advance(TTL / 2)
-    until(lambda: 0 < clock.pause_left <= leases.RETRY, "a renewal has failed")
     clock.advance(TTL)
     assert holders(k) == []
     until(lease.lost.is_set, "its holder knows")

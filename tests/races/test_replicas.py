@@ -11,6 +11,7 @@ from konductor_core import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.binding import bind
+from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -20,6 +21,7 @@ from tests.support.servers import until
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
 
+POD = Owner(pod="p", uid="u")
 WRITES = {
     "acquire": lambda k: k.semaphore("x").acquire(timeout=0),
     "lock": lambda k: k.mutex("x").lock(timeout=0),
@@ -42,9 +44,7 @@ WRITES = {
 }
 
 
-@pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
-@pytest.mark.parametrize("is_async", [False, True], ids=["threads", "asyncio"])
-def test_no_write_succeeds_on_a_master_without_its_replica(any_server, write, is_async):
+def define_all(any_server):
     with Konductor(any_server.url, namespace="races") as k:
         k.semaphore("x").define(1)
         k.barrier("x").define(1)
@@ -57,6 +57,47 @@ def test_no_write_succeeds_on_a_master_without_its_replica(any_server, write, is
         k.mutex("held").lock(holder="a")
         k.once("begun").define()
         k.once("begun").begin(holder="a")
+        k.mutex("paused").define()
+        k.mutex("paused").pause()
+        k.mutex("pod").define()
+        k.driver.run(acquire(AcquireRequest((ObjectKeys("races", Kind.MUTEX, "pod"),), (1,), "a", POD), 0))
+
+
+RESENT = {
+    **WRITES,
+    "bind": lambda k: k.driver.run(bind([ObjectKeys("races", Kind.MUTEX, "pod")], "a", POD, 0)),
+    "release": lambda k: k.mutex("held").release("a"),
+    "pause": lambda k: k.mutex("x").pause(),
+    "resume": lambda k: k.mutex("paused").resume(),
+}
+
+
+@pytest.mark.parametrize("write", RESENT.values(), ids=RESENT)
+def test_a_resent_call_writes_again_so_that_wait_on_a_new_connection_covers_it(fresh_server, write, monkeypatch):
+    server = fresh_server()
+    define_all(server)
+    changes = []
+    with Konductor(server.url, namespace="races") as k, server.client() as admin:
+        call = k.driver.call
+
+        def twice(step, *arguments):
+            if getattr(step, "replicas", 0):
+                call(step, *arguments)
+                before = admin.info("persistence")["rdb_changes_since_last_save"]
+                call(step, *arguments)
+                changes.append(admin.info("persistence")["rdb_changes_since_last_save"] - before)
+            return call(step, *arguments)
+
+        monkeypatch.setattr(k.driver, "call", twice)
+        write(k)
+    assert changes
+    assert all(changes)
+
+
+@pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
+@pytest.mark.parametrize("is_async", [False, True], ids=["threads", "asyncio"])
+def test_no_write_succeeds_on_a_master_without_its_replica(any_server, write, is_async):
+    define_all(any_server)
     settings = Settings.load(
         {"redis_url": any_server.url, "namespace": "races", "min_replicas": 1, "socket_timeout_ms": 1}
     )

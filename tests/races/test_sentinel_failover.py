@@ -81,7 +81,7 @@ def never_demoted(master):
 
 def callers(server):
     with server.client(decode_responses=True) as client:
-        return sum(each["cmd"] in {"fcall", "blpop"} for each in client.client_list())
+        return sum(each["cmd"] in {"fcall", "wait", "blpop"} for each in client.client_list())
 
 
 def test_after_a_planned_failover_an_old_and_a_new_client_do_not_both_hold(sentinels, lock):

@@ -1,4 +1,4 @@
-"""An upgrade and a rollback keep the bound leases and WaitRecords of releases since 0.4.0."""
+"""Bound leases and WaitRecords outlast an upgrade from any release that has them, and a rollback to the previous."""
 
 from contextlib import asynccontextmanager
 
@@ -10,14 +10,19 @@ from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import JOBS, PODS, WAIT_RECORDS
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tools.releases import EIGHTH, SEVENTH, SIXTH, since
+from tools.releases import EIGHTH, SEVENTH, SIXTH, previous, since
 
 pytestmark = pytest.mark.extended
 
 BARE = {"konductor.io/acquire-mutex": "m", "konductor.io/sidecar": "false"}
 
 
-@pytest.fixture(params=["upgrade", "rollback"])
+def upgrades_and_rollback(first_release):
+    changes = [*((release, "upgrade") for release in since(first_release)), (previous(), "rollback")]
+    return pytest.mark.parametrize("release, versions", changes, indirect=True)
+
+
+@pytest.fixture
 def versions(request, past):
     """Return the PYTHONPATH of the controller that stores, and of the controller that reads."""
     return (past, "") if request.param == "upgrade" else ("", past)
@@ -42,7 +47,7 @@ async def starts(stage, name):
     await eventually(lambda: not stage.api.get_object(PODS, "etl", name)["spec"]["schedulingGates"], f"{name} starts")
 
 
-@pytest.mark.parametrize("release", since(SIXTH), indirect=True)
+@upgrades_and_rollback(SIXTH)
 async def test_a_bound_lease_is_restored_from_its_pod_and_ends_with_it(versions, any_server, tmp_path, monkeypatch):
     async def leases():
         status = await stage.konductor.mutex("m").status()
@@ -66,7 +71,7 @@ async def test_a_bound_lease_is_restored_from_its_pod_and_ends_with_it(versions,
             await starts(stage, "second")
 
 
-@pytest.mark.parametrize("release", since(SIXTH), indirect=True)
+@upgrades_and_rollback(SIXTH)
 async def test_a_wait_record_starts_a_replacement_after_the_job_is_gone(versions, any_server, tmp_path, monkeypatch):
     async with Stage(any_server.url) as stage:
         owner = {"apiVersion": "batch/v1", **await pods.job(stage, "load", 2)}
@@ -96,12 +101,12 @@ async def add_ended_job(stage, name, state):
     await stage.api.add(JOBS, name, "etl", metadata={"labels": labels}, spec={}, status=status)
 
 
-@pytest.mark.parametrize("release", since(SEVENTH), indirect=True)
+@upgrades_and_rollback(SEVENTH)
 @pytest.mark.parametrize("record", ["complete", "partial"])
 async def test_records_of_names_and_selectors_outlast_their_jobs(
     versions, any_server, tmp_path, monkeypatch, *, release, record
 ):
-    writes_outcomes, reads_outcomes = (not path or release in since(EIGHTH) for path in versions)
+    writes_outcomes = release in since(EIGHTH)
     jobs = {"migrate": "Complete", "audit": "Failed", "extract-a": "Complete", "extract-b": "Complete"}
     wait_for = "job/migrate, job/audit=Finished, job[stage=extract]:2, job/last"
     passed = {"etl/job/migrate=Complete", "etl/job/audit=Finished", "etl/job[stage=extract]=Complete:2"}
@@ -125,15 +130,12 @@ async def test_records_of_names_and_selectors_outlast_their_jobs(
             if record == "partial":
                 await eventually(lambda: "job/last" in str(stage.api.events("replacement")), "it waits for the rest")
                 assert stage.api.get_object(PODS, "etl", "replacement")["spec"]["schedulingGates"]
-                # 0.5.0 ignores outcomes, and needs the Jobs again.
-                assert ("job/migrate" in str(stage.api.events("replacement"))) != reads_outcomes
-                for name, state in () if reads_outcomes else jobs.items():
-                    await add_ended_job(stage, name, state)
+                assert "job/migrate" not in str(stage.api.events("replacement"))
                 await add_ended_job(stage, "last", "Complete")
             await starts(stage, "replacement")
 
 
-@pytest.mark.parametrize("release", since(EIGHTH), indirect=True)
+@upgrades_and_rollback(EIGHTH)
 async def test_the_proof_of_a_template_without_pods_outlasts_its_job(versions, any_server, tmp_path, monkeypatch):
     run = {"konductor.io/run": "v1"}
     annotations = {"konductor.io/wait-for": "job/migrate", **run}

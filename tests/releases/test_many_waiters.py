@@ -1,4 +1,4 @@
-"""The functions of earlier releases know no listeners, and still serve their waiters in order."""
+"""The functions of the previous release serve the waiters that share a client's connections, in order."""
 
 import threading
 
@@ -7,15 +7,10 @@ import pytest
 from tests.releases.programs import k, old
 from tests.support.servers import until
 from tests.support.waiters import Tasks, all_share, await_listening, both
-from tools.releases import SEVENTH, since
 
 __all__ = ["all_share", "k", "old"]
 
-pytestmark = [
-    pytest.mark.extended,
-    pytest.mark.usefixtures("no_heartbeat", "all_share"),
-    pytest.mark.parametrize("release", since(SEVENTH), indirect=True),
-]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("no_heartbeat", "all_share")]
 
 
 @both

@@ -1,4 +1,4 @@
-"""Clients of the releases that have members share a holder with the present ones."""
+"""Clients of the previous release share a holder with the present ones, and members of any release are kept."""
 
 from contextlib import ExitStack
 
@@ -7,12 +7,13 @@ import pytest
 from konductor_core import Konductor
 from konductor_core.flows.acquisition import permits
 from konductor_core.values.process import new_request_id
+from tests.releases.choosing import stored_by
 from tests.releases.programs import mutex, old
-from tools.releases import FOURTH, NINTH, since
+from tools.releases import FOURTH, since
 
 __all__ = ["mutex", "old"]
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", since(FOURTH), indirect=True)]
+pytestmark = pytest.mark.extended
 
 
 def end(lease):
@@ -22,6 +23,15 @@ def end(lease):
 def minutes_left(mutex):
     status = mutex.status()
     return round((status.first.expires_ms - status.now_ms) / 60_000) if status.holders else 0
+
+
+@stored_by(since(FOURTH))
+def test_a_stored_member_keeps_the_lease_while_others_join_and_leave(old, mutex):
+    short = mutex.lock("10m")
+    old("mutex.lock('20m')")
+    end(mutex.lock("30m"))
+    end(short)
+    assert minutes_left(mutex) == 20
 
 
 @pytest.mark.parametrize("joins", [0, 1, 2])
@@ -49,6 +59,7 @@ def test_a_release_ends_the_acquire_that_the_old_client_has_listed(old, mutex):
     assert minutes_left(mutex) == 0
 
 
+@stored_by(since(FOURTH))
 def test_an_old_renewal_by_name_counts_for_each_acquire(old, mutex):
     first, _ = mutex.lock("10m"), mutex.lock("10m")
     old("mutex.renew(ttl='50m')")
@@ -56,14 +67,14 @@ def test_an_old_renewal_by_name_counts_for_each_acquire(old, mutex):
     assert minutes_left(mutex) == 50
 
 
-def test_a_late_retry_of_a_release_spares_a_lease_that_the_old_client_has_renewed_by_name(old, mutex, release):
+def test_a_late_retry_of_a_release_spares_a_lease_that_the_old_client_has_renewed_by_name(old, mutex):
     lease = mutex.lock("10m")
     old("mutex.renew(ttl='50m')")
     mutex._driver.call(permits.leave_call(lease._state, 5.0, "retry", new_request_id()))
-    # The guarantee: "Neither do renewals by name from koncli or the library up to 0.6.0, so the retry can undo those."
-    assert minutes_left(mutex) == (50 if release in since(NINTH) else 0)
+    assert minutes_left(mutex) == 50
 
 
+@stored_by(since(FOURTH))
 def test_the_acquires_of_a_lease_that_the_old_client_has_ended_do_not_return(old, mutex):
     mutex.lock(), mutex.lock()
     old("mutex.unlock()")

@@ -1,11 +1,9 @@
-"""Each release next to the present version, on one Redis, as docs/upgrades.md describes it."""
+"""The previous release next to the present version, on one Redis, as docs/upgrades.md describes it."""
 
 from __future__ import annotations
 
 import asyncio
 import os
-import subprocess
-import sysconfig
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,9 +18,7 @@ from tests.controller.installation.clusters import refusal
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.namespaces import connected, secret
-from tests.docs.blocks import ROOT
 from tests.releases.programs import koncli
-from tools.releases import FIFTH, FIRST, FOURTH, SECOND, THIRD, since
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
@@ -67,31 +63,6 @@ def test_an_old_client_excludes_and_is_excluded_at_a_mutex_with_on_conflict(past
             assert waiting.end().code == 0
 
 
-def test_the_manual_tells_the_builds_apart_by_their_koncli_and_their_crd(release, past):
-    path = f"deploy/{'crds' if release in {FIRST, SECOND} else 'chart/files/crds'}/semaphores.yaml"
-    crd = subprocess.check_output(["git", "show", f"{release}:{path}"], cwd=ROOT, text=True)
-    command = [f"{sysconfig.get_path('scripts')}/koncli", "semaphore", "create", "--help"]
-    usage = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": past}, text=True)
-    assert ("--keyed" in usage) == ("keyed" in crd) == (release != FIRST)
-    assert ("--max-per-namespace" in usage) == ("maxPerNamespace" in crd) == (release not in {FIRST, SECOND})
-
-
-@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], indirect=True)
-def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
-    with koncli(server.url, past, tmp_path) as old:
-        dbs = old.k.semaphore("dbs")
-        dbs.define(slots=["a", "b"])
-        assert old.start("semaphore", "acquire", "dbs").end().code == 4
-        waiting = old.start("semaphore", "acquire", "dbs", "--timeout", "1m")
-        waiting.said("position 1")
-        assert dbs.acquire(holder="new", timeout=0).slots == ("a",)
-        assert waiting.end().code == 4
-        assert "its client is too old for slots: upgrade it" in [event.detail for event in dbs.events()]
-        assert old.start("semaphore", "force-release", "dbs", "new").end().code == 0
-        assert dbs.acquire(2, timeout=0).slots == ("b", "a")
-
-
-@pytest.mark.parametrize("release", since(FOURTH), indirect=True)
 def test_an_old_client_gets_only_the_slots_without_a_pause(past, server, tmp_path):
     with koncli(server.url, past, tmp_path) as old:
         dbs = old.k.semaphore("dbs")
@@ -122,25 +93,12 @@ def test_an_old_client_grants_nothing_during_a_pause(past, server, tmp_path):
         assert waiting.end().code == 0
 
 
-@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], indirect=True)
-def test_the_status_says_that_an_old_client_has_defined_a_paused_object(past, server, tmp_path):
-    with koncli(server.url, past, tmp_path) as old:
-        db = old.k.semaphore("db")
-        db.define(2)
-        db.pause(reason="backup")
-        assert old.start("semaphore", "create", "db", "--permits", "2").end().code == 0
-        assert old.start("semaphore", "acquire", "db", "--holder", "first").end().code == 0
-        (pause,) = db.status().pauses
-        assert pause.reason.startswith("backup (a client of an earlier release has defined")
-        assert old.start("semaphore", "acquire", "db", "--holder", "second").end().code == 4
-
-
 def has_the_present_functions(past):
     return any(path.read_text() == SOURCE for path in Path(past.split(os.pathsep)[0]).rglob("functions.lua"))
 
 
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
-    release: str, past: str, fresh_server: FreshServer, tmp_path: Path
+    past: str, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
     server = fresh_server()
     with server.client() as admin:
@@ -150,11 +108,11 @@ def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     with koncli(server.url.replace("unix://", "unix://etl:pw@"), past, tmp_path) as old:
         said = old.start("barrier", "status", "b").end()
     assert said.code == 5
-    assert ("does not allow this user" if release == FIRST else "lacks the functions of this release") in said.err
+    assert "lacks the functions of this release" in said.err
 
 
 async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_are_held(
-    release: str, past: str, any_server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    past: str, any_server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with Stage(any_server.url) as stage:
         for turn, path in enumerate(["", past, ""]):
@@ -171,7 +129,7 @@ async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_
                 controller.process.terminate()  # as a rollout does: a killed one would lead until its lease expires
                 await controller.ended()
     with any_server.client(decode_responses=True) as admin:
-        versions = 1 if release == FIRST or has_the_present_functions(past) else 2
+        versions = 1 if has_the_present_functions(past) else 2
         assert len(admin.function_list(library="konductor_*")) > versions, "the reserve, and each version"
 
 
@@ -206,33 +164,6 @@ async def test_a_pod_with_the_koncli_of_the_release_works_after_the_upgrade(past
             await stage.shown("m", Kind.MUTEX, holder="old")
 
 
-@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD, FOURTH], indirect=True)
-async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_login_through_a_rollback(
-    past, fresh_server, tmp_path, monkeypatch
-):
-    server = fresh_server()
-    async with Stage(server.url) as blue, Stage(server.url) as green:
-        await blue.api.apply(Kind.MUTEX, "m", {})
-        monkeypatch.setenv("PYTHONPATH", past)
-        urls = set()
-        for turn in ("release", "rollback"):
-            async with process(blue, tmp_path) as controller:
-                await eventually(lambda: secret(blue) and not is_marked(server), "the user is the release's", 60)
-                await blue.konductor.once(turn).define()
-                await eventually(lambda turn=turn: blue.api.status(Kind.ONCE, turn), "it works")
-                urls.add(secret(blue)["redis-url"])
-                controller.process.terminate()
-                await controller.ended()
-            async with green.controller() as stranger:
-                await refusal(green, stranger, "earlier release" if turn == "release" else blue.installation)
-            async with blue.controller() as upgraded:
-                await eventually(lambda: "etl" in upgraded.connection_secrets._logins, "it has written the user")
-                assert is_marked(server)
-                urls.add(await connected(blue))
-        assert len(urls) == 1
-
-
-@pytest.mark.parametrize("release", since(FIFTH), indirect=True)
 async def test_the_claim_and_the_login_of_the_release_last_through_an_upgrade_and_a_rollback(
     past, fresh_server, tmp_path, monkeypatch
 ):
@@ -250,8 +181,3 @@ async def test_the_claim_and_the_login_of_the_release_last_through_an_upgrade_an
             async with green.controller() as stranger:
                 await refusal(green, stranger, blue.installation)
         assert len(urls) == 1
-
-
-def is_marked(server):
-    with server.client(decode_responses=True) as admin:
-        return any("konductor-etl " in rule and "made-by" in rule for rule in admin.acl_list())

@@ -15,9 +15,10 @@ from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.jobs import Job
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
+from tests.releases.choosing import stored_by
 from tests.releases.comparing import lost
 from tests.support.servers import until
-from tools.releases import SECOND, THIRD
+from tools.releases import releases
 
 pytestmark = pytest.mark.extended
 
@@ -57,6 +58,7 @@ def old(past, server, k):
             program.kill()
 
 
+@stored_by(releases())
 def test_all_kinds_are_read_as_the_release_read_them(k, old):
     then = old[1]["objects"]
     assert {ref.partition("/")[0] for ref in then} == {kind.key for kind in Kind}
@@ -69,8 +71,11 @@ def test_all_kinds_are_read_as_the_release_read_them(k, old):
     assert list(lost(then, now)) == []
 
 
-def test_locks_are_shared_with_the_release_and_each_side_wakes_the_other(k, old):
+@stored_by(releases())
+def test_its_locks_and_counts_stay_in_force_until_they_are_ended(k, old):
     program, seen = old
+    program.kill()
+    program.wait()
     locks = [ref for ref in seen["tokens"] if ref != "once/held"]
     for ref in (*locks, *(seen["objects"].keys() & {"semaphore/window"})):
         with pytest.raises(WouldBlock):
@@ -79,6 +84,20 @@ def test_locks_are_shared_with_the_release_and_each_side_wakes_the_other(k, old)
         k.once("held").begin(timeout=0)
 
     assert not k.barrier("half").arrive("a").counted
+    assert k.barrier("half").arrive("b").phase == "Open"
+    k.waitgroup("w").done("a")
+    k.waitgroup("w").done()
+    assert k.waitgroup("w").wait(timeout=0).added == 3
+    k.once("held").complete(holder="old")
+    assert k.once("held").wait(timeout=0).executor == "old"
+    for ref in locks:
+        handle(k, ref).force_release("old")
+        assert take(k, ref, timeout=0).token > seen["tokens"][ref]
+
+
+def test_locks_are_shared_with_the_previous_release_and_each_side_wakes_the_other(k, old):
+    program, seen = old
+    locks = [ref for ref in seen["tokens"] if ref != "once/held"]
     k.barrier("half").arrive("b")
     k.waitgroup("w").done("a")
     k.waitgroup("w").done()
@@ -117,6 +136,7 @@ async def use(k):
     return [await acquire(ttl="1h") for acquire in acquires]
 
 
+@stored_by(releases())
 async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past, any_server, tmp_path, monkeypatch):
     async with Stage(any_server.url) as stage:
         monkeypatch.setenv("PYTHONPATH", past)
@@ -144,6 +164,7 @@ async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past,
             assert not (await stage.konductor.barrier("x").arrive("a")).counted
 
 
+@stored_by(releases())
 @pytest.mark.parametrize(
     "kind, spec",
     [(Kind.BARRIER, {"expected": 9}), (Kind.BARRIER, {"expected": 9, "cyclic": True}), (Kind.WAITGROUP, {})],
@@ -188,7 +209,6 @@ async def test_jobs_that_the_release_has_counted_a_moment_ago_do_not_count_again
         assert (status.arrived if kind is Kind.BARRIER else 9 - status.counter) == 2
 
 
-@pytest.mark.parametrize("release", [SECOND, THIRD], indirect=True)
 @pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.WAITGROUP])
 async def test_repeated_jobs_count_once_after_a_rollback(past, any_server, tmp_path, monkeypatch, kind):
     async def start(name):

@@ -10,7 +10,7 @@ import sys
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -25,6 +25,7 @@ from konductor_sidecar import ready
 from konductor_sidecar._sync.pod_leases import PodLeases
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
 from konductor_sidecar.volume import HELD, Volume, as_grant
+from tests.sidecar.client import Api
 from tests.sidecar.running import UID, as_first_process, children
 from tests.support.servers import PATIENCE, Stopwatch, full_of_threads, until
 
@@ -193,8 +194,8 @@ def test_a_lease_that_could_not_be_renewed_in_time_is_lost_and_reported_once_red
     acquired(fragile)
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="500ms")
     with outage(fragile_server):
-        keeper.said("is lost: its TTL passed before it could be renewed")
-        assert fragile.grant("load", "state") == "lost"
+        keeper.said("is in doubt until Redis answers: its TTL passed before it could be renewed")
+        assert fragile.grant("load", "state") == "unknown"
     until(lambda: fragile.k.semaphore("load").events()[-1].type == "lost", "the history has it")
     # A restart of the keeper does not bring it back.
     keeper.end(signal.SIGKILL)
@@ -251,7 +252,7 @@ def test_an_unreported_loss_is_reported_by_the_next_keeper(fragile: Pod, fragile
     acquired(fragile)
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="300ms")
     with outage(fragile_server):
-        keeper.said("is lost")
+        keeper.said("is in doubt")
         keeper.end(signal.SIGKILL)
     (fragile.volume / "ready").unlink()
     fragile.keep()
@@ -268,13 +269,14 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
     def pause(frame: FrameType, event: str, _: object) -> None:
         """Let the loss come first, as on a busy node."""
         if event == "return" and frame.f_code.co_name == "adopt":
-            until(lambda: lost, "the loss is noticed")
+            until(lambda: pod.grant("load", "state") != "held", "the loss is noticed")
 
     sys.setprofile(pause)
     try:
         pod_leases.adopt_all(queues=True)
     finally:
         sys.setprofile(None)
+    pod_leases.check()
     assert lost == ["semaphore/load"]
     assert pod.grant("load", "state") == "lost"
 
@@ -499,6 +501,22 @@ def test_with_no_wait_it_fails_its_hook_holding_nothing_until_all_its_leases_are
     assert [pod.grant(name, "token") for name in ("gpu", "load")] == [str(pod.token("gpu")), str(pod.token("load"))]
 
 
+def test_a_request_for_a_lease_in_doubt_is_told_to_try_again_and_then_works(fragile, fragile_server):
+    acquired(fragile, "3s")
+    keeper = fragile.keep("--api", "--no-loopback", KONDUCTOR_RETRIES="0")
+    with closing(Api(fragile.volume)) as api, fragile_server.client() as client:
+        leases = f"konductor:{{{fragile.k.namespace}}}:semaphore:load"
+        grace = client.pipeline().zadd(f"{leases}:leases", {"load-1": 2**42}).persist(f"{leases}:lease:load-1")
+        grace.config_set("min-replicas-to-write", 1).execute()
+        keeper.said("is in doubt")
+        assert [lease["state"] for lease in api.get("/v1/held").document["held"]] == ["unknown"]
+        assert api.post("/v1/semaphores/load/release").status == 503
+        client.config_set("min-replicas-to-write", 0)
+        assert api.post("/v1/semaphores/load/release").status == 200
+    assert not is_held(fragile)
+    assert "lost" not in [event.type for event in fragile.k.semaphore("load").events()]
+
+
 @pytest.mark.parametrize("on_lost,state", [("continue", "held"), ("delete-pod", "held"), ("signal", "lost")])
 @pytest.mark.parametrize("api", [(), ("--api", "--no-loopback")])
 def test_a_lease_that_redis_has_kept_through_an_outage_is_held_until_the_pod_ends(
@@ -511,7 +529,7 @@ def test_a_lease_that_redis_has_kept_through_an_outage_is_held_until_the_pod_end
         leases = f"konductor:{{{fragile.k.namespace}}}:semaphore:load"
         grace = client.pipeline().zadd(f"{leases}:leases", {"load-1": 2**42}).persist(f"{leases}:lease:load-1")
         grace.config_set("min-replicas-to-write", 1).execute()
-        keeper.said("is lost")
+        keeper.said("is lost" if on_lost == "signal" else "is in doubt")
         client.config_set("min-replicas-to-write", 0)
     keeper.said("is kept again")
     assert (fragile.token("load"), fragile.grant("load", "state")) == (token, state)

@@ -11,7 +11,7 @@ import pytest
 
 from tests.sidecar.running import as_first_process, children
 from tests.support.looking import look
-from tests.support.lost_signals import struck_in_a_finalizer
+from tests.support.lost_signals import MOMENTS, struck
 from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
@@ -132,7 +132,8 @@ def test_as_the_first_process_of_a_container_it_ends_on_term(pod: Pod) -> None:
     assert barrier.status().waiting == 0
 
 
-def test_a_term_inside_a_finalizer_ends_the_wait_too(pod):
-    code, said = struck_in_a_finalizer("konductor_sidecar.main", signal.SIGTERM, ["wait", "barrier/b"], pod.env)
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_term_whose_exception_python_would_lose_ends_the_wait_too(pod, moment):
+    code, said = struck("konductor_sidecar.main", signal.SIGTERM, moment, ["wait", "barrier/b"], pod.env)
     assert (code, said.splitlines()[-1]) == (143, "terminated")
     assert "Traceback" not in said

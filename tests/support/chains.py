@@ -2,15 +2,14 @@
 
 import random
 import re
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from typing import NamedTuple
 
 from konductor_core.rules.schedules import SCHEDULED
 
 STAGES = ("extract", "clean", "transform", "load", "report")
-RUN = "2026-12-14"
-NIGHT = f"{RUN}T23:30:00Z"
-NIGHT_MINUTES = 29954850
+TONIGHT = datetime(2026, 12, 14, 23, 30, tzinfo=UTC)
 EXIT_CODE = 9
 
 
@@ -51,6 +50,8 @@ class Chain(NamedTuple):
     """The `timeout` of the barriers and gates in seconds, or 0. It passes after the failure, and before `timeouts`."""
     adds_late: bool = False
     """True if a wait group gets its member from the stage before that member, and so is idle until then."""
+    days_ago: int = 0
+    """Which night of the pipeline this is. The nights share their CronJobs, and their keyed resources."""
 
     @classmethod
     def random(cls, seed):
@@ -73,11 +74,21 @@ class Chain(NamedTuple):
     def stages(self):
         return STAGES[: len(self.links) + 1]
 
+    @property
+    def scheduled(self):
+        return TONIGHT - timedelta(days=self.days_ago)
+
+    @property
+    def run(self):
+        return self.scheduled.date().isoformat()
+
     def job_name(self, stage):
-        return f"{stage}-{NIGHT_MINUTES}" if self.has_cron_jobs else stage
+        if self.has_cron_jobs:
+            return f"{stage}-{int(self.scheduled.timestamp()) // 60}"
+        return f"{stage}-{self.scheduled:%a}".lower()
 
     def resources(self):
-        """Return the manifests of the barriers, wait groups and gates. Each has the name of the stage before it."""
+        """Return the manifests of the barriers, wait groups and gates. Each is named after the stage before it."""
         specs = []
         timeout = {"timeout": f"{self.latch_timeout}s"} if self.latch_timeout else {}
         for stage, link in zip(self.stages, self.links, strict=False):
@@ -86,9 +97,8 @@ class Chain(NamedTuple):
             if link is Link.WAITGROUP:
                 specs.append(("WaitGroup", stage, {"onFailure": self.on_failure}))
             elif link is Link.GATE_ON_JOB:
-                specs.append(
-                    ("Gate", stage, {"conditions": [{"type": "Job", "name": self.job_name(stage)}], **timeout})
-                )
+                job = self.job_name(stage)
+                specs.append(("Gate", job, {"conditions": [{"type": "Job", "name": job}], **timeout}))
             elif link is Link.GATE_ON_BARRIER:
                 specs.append(("Gate", stage, {"conditions": [{"type": "Barrier", "name": stage}], **timeout}))
         keyed = {"keyed": self.has_run}
@@ -102,14 +112,15 @@ class Chain(NamedTuple):
         adders = {}
         for number, link in enumerate(self.links):
             if link is Link.WAITGROUP:
-                name = self.stages[number] + (f"/{RUN}" if self.has_run else "")
+                name = self.stages[number] + (f"/{self.run}" if self.has_run else "")
                 adders[name] = self.job_name(self.stages[number - 1]) if self.adds_late and number else ""
         return adders
 
     def job(self, stage, pod_spec, cron_job_uid=""):
         """Return the manifest of a stage's Job, as the user or the stage's CronJob creates it."""
         number = self.stages.index(stage)
-        annotations = {"run": RUN} if self.has_run else {}
+        run = "$(scheduled:%Y-%m-%d)" if self.has_cron_jobs else self.run
+        annotations = {"run": run} if self.has_run else {}
         spec = {"backoffLimit": self.tries - 1}
         if number:
             annotations |= self._wait(number - 1)
@@ -128,10 +139,18 @@ class Chain(NamedTuple):
         metadata = {"name": self.job_name(stage), "labels": {"stage": stage}}
         if self.has_cron_jobs:
             owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": stage, "uid": cron_job_uid}
-            metadata |= {"annotations": {SCHEDULED: NIGHT}, "ownerReferences": [owner | {"controller": True}]}
+            metadata["annotations"] = {SCHEDULED: f"{self.scheduled:%Y-%m-%dT%H:%M:%SZ}"}
+            metadata["ownerReferences"] = [owner | {"controller": True}]
         pod_metadata = {"annotations": {f"konductor.io/{name}": value for name, value in annotations.items()}}
         spec["template"] = {"metadata": pod_metadata, "spec": pod_spec}
         return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+
+    def cron_job(self, stage, pod_spec):
+        """Return the manifest of a stage's CronJob. It is suspended, since the tests create its Jobs."""
+        job = self.job(stage, pod_spec)
+        template = {"metadata": {"labels": job["metadata"]["labels"]}, "spec": job["spec"]}
+        spec = {"schedule": "30 23 * * *", "timeZone": "Etc/UTC", "suspend": True, "jobTemplate": template}
+        return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": stage}, "spec": spec}
 
     def _wait(self, number):
         stage, mode = self.stages[number], {"wait-mode": self.wait_mode}
@@ -141,7 +160,7 @@ class Chain(NamedTuple):
             Link.BARRIER: {"wait-barrier": stage, **mode},
             Link.WAIT_FOR_BARRIER: {"wait-for": f"barrier/{stage}"},
             Link.WAITGROUP: {"wait-waitgroup": stage, **mode},
-            Link.GATE_ON_JOB: {"wait-gate": stage, **mode},
+            Link.GATE_ON_JOB: {"wait-gate": self.job_name(stage), **mode},
             Link.GATE_ON_BARRIER: {"wait-gate": stage, **mode},
         }[self.links[number]]
 
@@ -157,14 +176,16 @@ class Chain(NamedTuple):
         logs = [remedy.get("command", "") for remedy in cause["remedies"] if remedy["type"] == "logs"]
         repairs = [remedy for remedy in cause["remedies"] if remedy["type"] == "repair"]
         repair_commands = [remedy["command"] for remedy in repairs if "command" in remedy]
-        later_stages = set(self.stages[self.stages.index(self.broken) + 1 :])
+        later_stages = self.stages[self.stages.index(self.broken) + 1 :]
+        victims = set(later_stages if self.has_cron_jobs else map(self.job_name, later_stages))
         checks = {
             f"the cause is {cause['text']}": _stages_in(cause["text"]) == {self.broken} and cause["needsAction"],
-            f"it blocks {cause['blocks']}": {victim["name"] for victim in cause["blocks"]} == later_stages,
+            f"the cause {cause['text']} lacks the run": self.run in cause["text"] or not self.has_run,
+            f"it blocks {cause['blocks']}": {victim["name"] for victim in cause["blocks"]} == victims,
             f"the logs are {logs}": len(logs) == 1 and f"logs pod/{first_pod} -c main" in logs[0],
             f"the first repair is {repairs[:1]}": repairs and _stages_in(repairs[0]["text"]) == {self.broken},
             f"the repairs run {repair_commands}": len(repair_commands) == 1
-            and re.match(rf"koncli rerun (job/{job}|--run {RUN}) ", repair_commands[0]),
+            and re.match(rf"koncli rerun (job/{job}|--run {self.run}) ", repair_commands[0]),
             # A CronJob's Job cannot be replaced by a corrected one, and its rerun takes the CronJob's template.
             f"a CronJob's repairs are {repairs}": not (self.has_cron_jobs and "replace" in str(repairs)),
         }

@@ -53,8 +53,7 @@ def lease(holder: str, permits: int = 1, *, ends_in: int | None = 4 * MINUTE, ag
         token=1,
         since_ms=NOW - age,
         expires_ms=None if ends_in is None else NOW + ends_in,
-        ttl_ms=5 * MINUTE,
-        **more,
+        **{"ttl_ms": 5 * MINUTE, **more},
     )
 
 

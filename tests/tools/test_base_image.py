@@ -36,10 +36,10 @@ def test_the_tools_build_on_the_default_base_of_the_dockerfile():
     assert f"\nARG BASE={base.official}\n" in expanded
 
 
-@pytest.mark.parametrize("line, debian", [("ARG DEBIAN=trixie", "trixie"), ("", "bookworm")])
-def test_a_build_takes_no_cached_base_of_another_debian_release(monkeypatch, tmp_path, line, debian):
+@pytest.mark.parametrize("debian", ["trixie", "bookworm"])
+def test_a_build_takes_no_cached_base_of_another_debian_release(monkeypatch, tmp_path, debian):
     cached = {f"localhost/konductor-base:3.13{suffix}" for suffix in ("", "-bookworm", "-trixie")}
     cached.add("docker.io/library/python:3.13-slim")
     monkeypatch.setattr("subprocess.run", lambda command, **_: CompletedProcess(command, command[-1] not in cached, ""))
-    (tmp_path / "Dockerfile").write_text(f"ARG PYTHON=3.13\n{line}\n")
+    (tmp_path / "Dockerfile").write_text(f"ARG PYTHON=3.13\nARG DEBIAN={debian}\n")
     assert Podman(tmp_path, tmp_path / "Dockerfile").base == f"localhost/konductor-base:3.13-{debian}"

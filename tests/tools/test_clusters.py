@@ -77,7 +77,7 @@ def test_a_cluster_of_kind_gets_the_images_and_is_deleted_also_after_a_failure(m
     create, load, delete = (each.split() for each in calls if each.startswith("kind"))
     assert (create[1], load[1], delete[1]) == ("create", "load", "delete")
     assert "--image=kindest/node:v1.30.0" in create
-    assert len(load[4:]) == 4
+    assert len(load[4:]) == 5
     assert f"kubeconfig: {create[4].removeprefix('--kubeconfig=')}" in done.stdout
 
 
@@ -87,7 +87,7 @@ def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts
         (release / name).touch()
     (release.parent / "pyproject.toml").write_text('project.version = "0.0.7"')
     (release.parent / "deploy/images").mkdir(parents=True)
-    (release.parent / "deploy/images/Dockerfile").write_text("ARG PYTHON=3.13\n")
+    (release.parent / "deploy/images/Dockerfile").write_text("ARG PYTHON=3.13\nARG DEBIAN=bookworm\n")
     (tmp_path / "git").write_text(f'#!/bin/sh\n[ "$1" != clone ] || {shutil.which("cp")} -r {release.parent} "$5"\n')
     (tmp_path / "git").chmod(0o755)
     done, calls = machine(

@@ -5,14 +5,15 @@ from __future__ import annotations
 from functools import cache
 from typing import Any, Final
 
-from konductor_core.pods.annotations import PREFIX
+from konductor_core.pods.annotations import ENABLED_LABEL, PREFIX
 from konductor_webhook.injection.containers import Defaults
 from konductor_webhook.injection.inject import Injection, inject
 from konductor_webhook.injection.placement import is_ours
 from tests.deploy.rendering import against_kubernetes
 from tests.webhook.commands import parsed
 
-DEFAULTS: Final = Defaults(image="example.org/slim:1")
+DEFAULTS: Final = Defaults(image="example.org/slim:1", namespace={"labels": {ENABLED_LABEL: "true"}})
+"""Those of an enabled namespace, in which injection adds the most: every container gets the connection to Redis."""
 JOB: Final = {"batch.kubernetes.io/controller-uid": "job-uid", "batch.kubernetes.io/job-name": "load"}
 INDEX: Final = "batch.kubernetes.io/job-completion-index"
 

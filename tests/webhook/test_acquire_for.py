@@ -1,4 +1,4 @@
-"""`acquire-for` moves the acquire before init containers. Without it, the webhook warns of doubtful orders."""
+"""`acquire-for` moves the acquire before init containers. The webhook warns of a doubtful order."""
 
 import pytest
 
@@ -78,19 +78,14 @@ def test_the_keeper_must_be_able_to_signal_a_covered_container():
 @pytest.mark.parametrize(
     "annotations, init, warning",
     [
-        (LOCK, INIT, "init containers fetch, migrate, seed run outside mutex/schema"),
-        ({"acquire-rwmutex": "r"}, INIT[:1], "init container fetch runs outside rwmutex/r"),
-        ({**LOCK, "acquire-for": "app"}, INIT, ""),
-        ({**LOCK, "sidecar": "false"}, INIT, ""),
-        ({**LOCK, "init-first": "fetch"}, INIT[:2], ""),
-        (LOCK, [container("istio-validation")], ""),
-        ({"acquire-semaphore": "s"}, INIT, ""),
+        (LOCK, INIT, ""),
+        (GANG, [container("istio-validation")], ""),
         (GANG, INIT[:2], "add fetch to konductor.io/init-first"),
         ({**GANG, "init-first": "fetch"}, INIT[:2], ""),
         ({**GANG, "wait-barrier": "other"}, INIT, ""),
     ],
 )
-def test_init_containers_outside_a_mutex_or_after_a_gang_get_a_warning(annotations, init, warning):
+def test_init_containers_after_a_gang_get_a_warning(annotations, init, warning):
     warnings = [text for text in admitted(pod(annotations, initContainers=init)).warnings if "init container" in text]
     assert [warning in text for text in warnings] == ([True] if warning else [])
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -150,24 +149,30 @@ def test_the_status_annotation_only_reports() -> None:
     assert admitted(sent).pod == admitted(pod(ALL)).pod
 
 
-@pytest.mark.parametrize("windows", [frozenset(), frozenset({"semaphore/s"})])
-def test_a_restored_pod_of_an_earlier_release_gets_no_options_that_its_image_lacks(windows):
-    defaults, asked = replace(DEFAULTS, windows=windows), {"wait-barrier": "a", "acquire-semaphore": "s"}
-    earlier = dict(inject(pod({**asked, "image": "example.org/slim:0"}), defaults).pod)
-    del earlier["metadata"]["annotations"]["konductor.io/image"]
-    assert inject(earlier, defaults).pod["spec"] == earlier["spec"]
-
-
-def test_a_restored_pod_whose_keeper_has_a_hook_keeps_its_order():
-    earlier = injected({"acquire-mutex": "m"})
-    keeper, acquire = earlier["spec"]["initContainers"]
-    hook = {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}
-    earlier["spec"]["initContainers"] = [
+@pytest.mark.parametrize(
+    "start_fields",
+    [
+        {"startupProbe": {"exec": {"command": ["konductor-sidecar", "ready"]}, "periodSeconds": 1}},
+        {"lifecycle": {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}},
+    ],
+    ids=["probe", "hook"],
+)
+def test_a_restored_pod_whose_keeper_follows_the_acquire_becomes_like_a_new_pod(start_fields):
+    annotations = {"wait-barrier": "a", "acquire-mutex": "m", "early-release": "true"}
+    restored = injected(annotations)
+    keeper, acquire = restored["spec"]["initContainers"]
+    del keeper["lifecycle"], restored["spec"]["shareProcessNamespace"]
+    restored["spec"]["initContainers"] = [
+        {**acquire, "name": "konductor-wait-barrier-a", "args": ["wait", "barrier/a"]},
         {**acquire, "args": ["acquire", "mutex/m"]},
-        {**keeper, "args": ["keep", "--on-lost", "continue", "--no-wait"], "lifecycle": hook},
+        {**keeper, "args": ["keep", "--on-lost", "continue"], **start_fields},
     ]
-    arguments = [" ".join(each["args"]) for each in again(earlier)["spec"]["initContainers"]]
-    assert arguments == ["acquire mutex/m", "keep --on-lost continue"]
+    assert again(restored) == injected(annotations)
+
+
+def test_a_startup_probe_of_another_webhook_stays():
+    probed = changed(injected(ALL), "konductor-keeper", startupProbe={"exec": {"command": ["/agent/started"]}})
+    assert again(probed) == probed
 
 
 def test_an_image_that_another_webhook_has_moved_to_a_mirror_changes_nothing():

@@ -34,10 +34,10 @@ def started(annotations, name, **spec):
 @pytest.mark.parametrize(
     "annotations, changes",
     [
-        ({}, {}),
-        ({"on-lost": "delete-pod"}, {"on_lost": "delete-pod"}),
-        ({"acquire-namespace": "warehouse"}, {"namespace": "warehouse"}),
-        ({"early-release": "true"}, {"release_after": ("app",)}),
+        ({}, MIGRATING),
+        ({"on-lost": "continue"}, {**MIGRATING, "on_lost": "continue"}),
+        ({"acquire-namespace": "warehouse"}, {**MIGRATING, "namespace": "warehouse"}),
+        ({"early-release": "true"}, {**MIGRATING, "release_after": ("app",)}),
         ({"acquire-for": "app"}, {"on_lost": "delete-pod"}),
         ({"acquire-for": "migrate"}, {**MIGRATING, "releases_after_init": True}),
         ({"acquire-for": "fetch", "on-lost": "continue"}, {"init_grace_ms": 600_000, "releases_after_init": True}),

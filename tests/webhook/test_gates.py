@@ -1,8 +1,9 @@
-"""Gates in a dependency cycle are refused, if the API answers in time."""
+"""A change that adds a dependency cycle of Gates is refused, if the API answers in time."""
 
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 from typing import Any, Final
 
 import kmock
@@ -91,25 +92,69 @@ CYCLE: Final = "gate/a waits for gate/b, which waits for gate/a"
         (spelled("a", "a", **BY_KIND), gate("b"), "gate/a waits for gate/a"),
         (spelled("a", "b", **BY_KIND), gate("b"), None),
         (spelled("a", "b", **BY_KIND, condition="Failed"), gate("b", "a"), None),
+        (spelled("a", "b", type="Gate", state="Failed"), gate("b", "a"), None),
         (spelled("a", "b", **BY_KIND, namespace="other"), gate("b", "a"), None),
         (spelled("a", "b", apiVersion="example.com/v1", kind="Gate"), gate("b", "a"), None),
         (gate("a", "b"), spelled("b", "a", kind="Gate", state="malformed"), None),
     ],
 )
-async def test_a_cycle_with_a_condition_in_another_form_gets_one_warning(
+async def test_a_new_gate_that_completes_a_cycle_is_refused_in_any_spelling(
     sent: dict[str, Any], present: dict[str, Any], cycle: str | None
 ) -> None:
     response = await asked(api_with(present), sent)
-    assert response["allowed"]
-    warning = f"konductor: {cycle}: none of them could open; take out one of these conditions"
-    assert response.get("warnings", []) == ([warning] if cycle else [])
+    assert_refuses(response, cycle)
 
 
-async def test_a_shorter_cycle_that_only_gets_a_warning_does_not_hide_one_that_is_refused() -> None:
-    sent = gate("a", "b")
-    sent["spec"]["conditions"].insert(0, {"name": "a", **BY_KIND})
-    response = await asked(api_with(gate("b", "a")), sent)
-    assert response["status"]["message"].startswith(CYCLE)
+def assert_refuses(response: dict[str, Any], cycle: str | None) -> None:
+    """Assert that a response refuses this cycle. For None, assert that it allows the Gate and names no cycle."""
+    assert response["allowed"] is (cycle is None)
+    assert not [warning for warning in response.get("warnings", []) if "none of them could open" in warning]
+    if cycle:
+        assert response["status"]["message"] == f"{cycle}: none of them could open; take out one of these conditions"
+
+
+def gate_by_kind(name: str, *targets: str) -> dict[str, Any]:
+    """Return a gate whose conditions have `apiVersion` and `kind`."""
+    return gate(name) | {"spec": {"conditions": [{"name": target, **BY_KIND} for target in targets]}}
+
+
+GateMaker = Callable[..., dict[str, Any]]
+
+
+@pytest.mark.parametrize("before", [gate, gate_by_kind])
+@pytest.mark.parametrize("after", [gate, gate_by_kind])
+@pytest.mark.parametrize(
+    "old_targets, new_targets, cycle",
+    [
+        pytest.param("free", "free b", CYCLE, id="adds a cycle"),
+        pytest.param("free", "free a", "gate/a waits for gate/a", id="adds itself"),
+        pytest.param("b", "b", None, id="keeps a cycle"),
+        pytest.param("b", "free b", None, id="keeps a cycle and adds a harmless condition"),
+        pytest.param("a", "a free", None, id="keeps itself"),
+        pytest.param("b c", "c", None, id="removes one of two cycles"),
+        pytest.param("b", "b c", "gate/a waits for gate/c, which waits for gate/a", id="adds a second cycle"),
+        pytest.param("a", "a b", CYCLE, id="adds a cycle beside a shorter one"),
+        pytest.param(
+            "b",
+            "b before-b",
+            "gate/a waits for gate/before-b, which waits for gate/b, which waits for gate/a",
+            id="adds a cycle that joins the old one",
+        ),
+    ],
+)
+async def test_an_update_is_refused_only_for_a_cycle_that_it_adds(
+    before: GateMaker, after: GateMaker, old_targets: str, new_targets: str, cycle: str | None
+) -> None:
+    old, sent = before("a", *old_targets.split()), after("a", *new_targets.split())
+    sent["spec"]["timeout"] = "1h"
+    api = api_with(old, gate("free"), gate("b", "a"), gate_by_kind("c", "a"), gate("before-b", "b"))
+    assert_refuses(await asked(api, sent, operation="UPDATE", oldObject=old), cycle)
+
+
+async def test_an_update_that_waits_for_an_opening_in_place_of_a_failure_adds_a_cycle() -> None:
+    old = spelled("a", "b", **BY_KIND, condition="Failed")
+    response = await asked(api_with(old, gate("b", "a")), gate_by_kind("a", "b"), operation="UPDATE", oldObject=old)
+    assert_refuses(response, CYCLE)
 
 
 async def test_a_gate_whose_spec_stays_and_one_that_goes_are_let_through() -> None:

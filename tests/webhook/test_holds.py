@@ -146,7 +146,7 @@ def test_the_acquire_container_gets_the_role_of_its_pod(job, index, role):
         ({}, True),
         ({"hold-until": "barrier/tested", "run": "v1"}, True),
         ({"api": "true"}, False),
-        ({"image": "example.org/older:1"}, False),
+        ({"image": "mirror.example/slim:1"}, True),
     ],
 )
 def test_a_keeper_that_runs_the_acquire_has_all_its_variables(annotations, in_keeper):

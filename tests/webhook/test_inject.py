@@ -63,7 +63,7 @@ ARGUMENTS = [
     ({"wait-gate": "g:1h"}, "konductor-wait-gate-g", "wait gate/g --timeout 1h"),
     ({"wait-waitgroup": "w:1h"}, "konductor-wait-waitgroup-w", "wait waitgroup/w --timeout 1h"),
     ({"done-waitgroup": "w", "arrive-on": "start"}, "konductor-arrive-waitgroup-w", "arrive waitgroup/w"),
-    ({"acquire-semaphore": "a"}, "konductor-keeper", "keep --on-lost continue --before-acquire"),
+    ({"acquire-semaphore": "a"}, "konductor-keeper", "keep --on-lost delete-pod --before-acquire"),
     (
         {"acquire-semaphore": "a", "on-lost": "delete-pod"},
         "konductor-keeper",
@@ -181,7 +181,8 @@ def test_overrides_change_every_added_container() -> None:
             "image-pull-policy": "Always",
             "resources": "cpu=20m, ephemeral-storage=1Mi:2Mi",
             "holder": "nightly-$(POD_NAME)",
-        }
+        },
+        initContainers=[container("own")],
     )
     for name in ("konductor-wait-barrier-a", "konductor-keeper", "konductor-acquire"):
         each = named(found, name)
@@ -258,7 +259,7 @@ def test_a_container_gets_the_plain_names_that_its_env_from_cannot_define(prefix
     assert PLAIN.keys() - env(named(injected(containers=[own]), "app")).keys() == hidden
 
 
-def test_an_app_that_does_not_name_konductor_gets_the_connection_and_keeps_its_own_pod_name():
+def test_in_an_enabled_namespace_any_app_gets_the_connection_and_keeps_its_own_pod_name():
     own = container(command=["python", "app.py"], env=[{"name": "POD_NAME", "value": "mine"}])
     found = named(injected({"wait-barrier": "b"}, containers=[own]), "app")
     assert env(found) == {**ENVIRONMENT, **PLAIN, "POD_NAME": "mine"}
@@ -734,15 +735,22 @@ def test_the_acquire_also_does_the_waits_that_are_adjacent_to_it(more, spec, nam
     )
 
 
-def test_an_image_that_the_pod_names_gets_only_arguments_that_every_release_knows():
-    found = injected({"wait-barrier": "a", "acquire-mutex": "m", "image": "example.org/slim:0"})
-    added = found["spec"]["initContainers"]
-    assert [" ".join(each["args"]) for each in added] == [
-        "wait barrier/a",
-        "acquire mutex/m",
-        "keep --on-lost continue",
-    ]
-    assert added[-1]["startupProbe"]["exec"] == {"command": ["konductor-sidecar", "ready"]}
+@pytest.mark.parametrize(
+    "annotations",
+    [
+        {"wait-barrier": "a", "acquire-mutex": "m"},
+        {"acquire-mutex": "m", "early-release": "true"},
+        {"acquire-mutex": "m", "api": "true"},
+        {"api": "true"},
+    ],
+    ids=str,
+)
+def test_a_pod_that_names_a_mirror_of_the_image_differs_only_in_the_image(annotations):
+    mirror = "mirror.example/slim:1"
+    usual, mirrored = admitted(pod(annotations)), admitted(pod({**annotations, "image": mirror}))
+    added = [{**added_container, "image": mirror} for added_container in usual.pod["spec"]["initContainers"]]
+    assert mirrored.pod["spec"] == {**usual.pod["spec"], "initContainers": added}
+    assert mirrored.warnings == usual.warnings
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,8 @@ def cluster(*answers):
     left = list(answers)
 
     async def namespace(name):
-        assert name == "kube-system"
+        if name != "kube-system":
+            return {"metadata": {"name": name}}
         if isinstance(answer := left.pop(0), Exception):
             raise answer
         return {"metadata": {"uid": answer}}

@@ -11,6 +11,8 @@ from konductor_webhook.review import Request, Verdict
 from konductor_webhook.validation.objects import check_object
 from tests.webhook.pods import DEFAULTS
 
+KEPT = "pods keep the locks of their annotations, but programs keep theirs only if it is created again within a minute"
+
 
 def verdict(kind: str, spec: Any, old: Any = None, **status: Any) -> Verdict:
     before = {} if old is None else {"metadata": {"name": "x"}, "spec": old, "status": status}
@@ -47,14 +49,14 @@ def test_invalid_arguments_are_refused(kind: str, spec: Any, sentence: str) -> N
             "Mutex",
             {"holdersTotal": 1, "waiting": 2},
             [
-                "mutex/x has 1 holder: leases stay valid only if it is created again within a minute",
+                f"mutex/x has 1 holder: {KEPT}",
                 "mutex/x has 2 waiters: they wait until it is created again",
             ],
         ),
         (
             "Mutex",
             {"keysBusy": 3},
-            ["mutex/x has 3 keys in use: leases stay valid only if it is created again within a minute"],
+            [f"mutex/x has 3 keys in use: {KEPT}"],
         ),
     ],
 )

@@ -210,7 +210,8 @@ async def test_a_new_job_and_a_cron_job_are_warned_of_a_barrier_that_is_still_op
 
         assert "koncli barrier reset b -n etl" in await said("Job", "b", "v2")
         assert "koncli barrier reset k/v1 -n etl" in await said("Job", "k", "v1")
-        assert "use a keyed barrier" in await said("CronJob", "b", "$(scheduled:%Y)")
+        to_cron_job = await said("CronJob", "b", "$(scheduled:%Y)")
+        assert ("use a keyed barrier" in to_cron_job, "reset" in to_cron_job) == (True, False)
         assert not await said("Job", "k", "v2")
         assert not await said("Job", "b", "v1", operation="UPDATE")
         assert not await said("CronJob", "k", "$(scheduled:%Y)")

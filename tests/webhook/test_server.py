@@ -19,7 +19,7 @@ ASKING = {"wait-barrier": "extract-complete", "acquire-semaphore": "load-concurr
 
 
 async def test_a_pod_is_changed_by_a_patch_without_a_warning() -> None:
-    sent = pod(ASKING, initContainers=[container("own")])
+    sent = pod(ASKING | {"acquire-for": "app"}, initContainers=[container("own")])
     async with serving() as served:
         response = await served.ask("/mutate", review(sent))
     assert response["allowed"] is True

@@ -13,12 +13,14 @@ from tools.stamps import REGISTRY, VERSION
 if TYPE_CHECKING:
     from pathlib import Path
 
-__all__ = ["ALL", "OF_TESTS", "OWN", "own_with_docker", "own_with_podman", "with_docker", "with_podman"]
+__all__ = ["ALL", "MIRROR", "OF_TESTS", "OWN", "own_with_docker", "own_with_podman", "with_docker", "with_podman"]
 
 _TARGETS: Final = {target: f"{REGISTRY}/{target}:{VERSION}" for target in ("konductor-slim", "koncli", "konductor")}
 OWN: Final = tuple(_TARGETS.values())
 OF_TESTS: Final = f"localhost/e2e:{VERSION}"
-ALL: Final = (*OWN, OF_TESTS)
+MIRROR: Final = f"localhost/mirror/konductor-slim:{VERSION}"
+"""A second name of the sidecar's image, for pods with the annotation `konductor.io/image`."""
+ALL: Final = (*OWN, OF_TESTS, MIRROR)
 _FILE: Final = dist.ROOT / "tests/e2e/Dockerfile"
 _KONCLI: Final = f"--build-arg=KONCLI={_TARGETS['koncli']}"
 
@@ -46,6 +48,7 @@ def with_docker() -> None:
     own_with_docker()
     base = Base.of(DOCKERFILE).official
     run("docker", "build", _KONCLI, f"--build-arg=BASE={base}", f"--tag={OF_TESTS}", _FILE.parent)
+    run("docker", "tag", _TARGETS["konductor-slim"], MIRROR)
 
 
 def with_podman(folder: Path) -> None:
@@ -53,3 +56,4 @@ def with_podman(folder: Path) -> None:
     podman = Podman(folder)
     own_with_podman(podman)
     podman.build(_FILE, OF_TESTS, _KONCLI)
+    run("podman", "tag", _TARGETS["konductor-slim"], MIRROR)

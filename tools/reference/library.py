@@ -24,7 +24,7 @@ specs and statuses from `konductor_core.models`, and functions from `konductor_c
 Clients return the other objects.
 
 A `Duration` is text such as `"1h30m"`, a number of seconds or a `timedelta`. `Notify` is a function
-that takes a [Progress](#progress). `patience` is the deprecated name of `exist_timeout`.
+that takes a [Progress](#progress).
 
 Each class with I/O has a twin for asyncio, such as `AsyncKonductor` and `AsyncSemaphore`, with the
 same arguments. Its methods are awaited, and its blocks are `async with`."""

@@ -7,7 +7,7 @@ strict: true
 validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn}
 not_in_nav: |
   /examples/*/
-  /docs/upgrades-from-0.1.md
+  /docs/upgrades-from-older-releases.md
 theme:
   name: material
   font: false
@@ -88,7 +88,6 @@ nav:
       - docs/incidents.md
       - docs/backup.md
       - docs/upgrades.md
-      - docs/upgrades-from-older-releases.md
   - Kinds:
       - docs/barrier.md
       - docs/semaphore.md

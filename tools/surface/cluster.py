@@ -64,8 +64,9 @@ def _injected() -> Iterator[Entry]:
         "pod of an Indexed Job": {"annotations": {JOB_INDEX: "0"}, "labels": {JOB_UID: "u"}},
     }
     spec = {"restartPolicy": "Never", "containers": [{"name": "app", "image": "app", "command": ["python", "app.py"]}]}
+    defaults = Defaults("image", namespace={"labels": {"konductor.io/enabled": "true"}})  # which gives every variable
     for name, metadata in pods.items():
-        (app,) = inject({"metadata": metadata, "spec": spec}, Defaults("image")).pod["spec"]["containers"]
+        (app,) = inject({"metadata": metadata, "spec": spec}, defaults).pod["spec"]["containers"]
         yield from ((f"injected {name}", each["name"]) for each in app["env"])
         yield from ((f"injected {name}", each["mountPath"]) for each in app.get("volumeMounts", ()))
 

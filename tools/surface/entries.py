@@ -10,22 +10,16 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-__all__ = ["FILE", "ROOT", "Entry", "as_text", "listed"]
+__all__ = ["FILE", "ROOT", "Entry", "as_text"]
 
 Entry = tuple[str, str]
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 FILE: Final = "tests/releases/surface.txt"
 _HEAD: Final = """\
-# What users may rely on. `make generate` adds to this list, and test_surface.py fails if an entry has gone.
-# Remove an entry by hand only if no release has had it. See tools/surface/.
+# What users may rely on. `make generate` writes this list from the code; see tools/surface/.
+# An entry that goes may break users' programs, so it needs an upgrade step in CHANGELOG.md.
 """
-
-
-def listed() -> set[Entry]:
-    """Return the entries of the file."""
-    lines = [line for line in (ROOT / FILE).read_text(encoding="utf-8").splitlines() if not line.startswith("#")]
-    return {(subject, item) for subject, _, items in (line.partition(": ") for line in lines) for item in items.split()}
 
 
 def as_text(entries: Iterable[Entry]) -> str:

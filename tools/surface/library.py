@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final, cast
 import griffe
 
 import konductor_core
-from konductor_core.deprecated import MOVED
 from tools.surface.entries import ROOT
 
 if TYPE_CHECKING:
@@ -51,7 +50,6 @@ def public_objects() -> Iterator[griffe.Object]:
 
 def entries() -> Iterator[Entry]:
     """Yield the entries. The source also shows attributes that `__init__` sets."""
-    yield from (("python former modules", name) for name in MOVED)
     for path in MODULES:
         yield from ((f"python {path}", str(name)) for name in _package().modules_collection[path].exports)
     for found in public_objects():

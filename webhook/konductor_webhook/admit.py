@@ -11,46 +11,50 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.pods.typo_warnings import selector_warnings
 from konductor_core.values.identity import GROUP, Kind
-from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.kube_objects import KubeObject, KubePod
 from konductor_core.values.shapes import mapping, text
 from konductor_webhook.injection.environment import NO_JOB
 from konductor_webhook.injection.inject import inject
+from konductor_webhook.injection.placement import is_ours
 from konductor_webhook.review import Request, Verdict, difference
-from konductor_webhook.validation.gate_cycles import GateSearch, GateTargets
+from konductor_webhook.validation.gate_cycles import refuse_cycle, search_from, targets_of
 from konductor_webhook.validation.objects import check_deletion, check_object
-from konductor_webhook.validation.templates import TEMPLATES, inspect, misplaced
+from konductor_webhook.validation.templates import TEMPLATES, inspect, is_made_by_workload, misplaced
 
 if TYPE_CHECKING:
+    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
     from konductor_webhook.injection.environment import PodJob
 
-__all__ = ["gate_search", "is_new_pod", "mutate", "review", "validate"]
+__all__ = ["gate_search", "is_new_pod", "is_stored", "mutate", "review", "validate"]
 
 _ALLOWED: Final = Verdict()
 
 
-def review(document: Json, defaults: Defaults, gates: dict[ObjectRef, GateTargets]) -> Verdict:
+def review(
+    document: Json, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]], default_namespace: str = ""
+) -> Verdict:
     """Mutate and validate a manifest without a cluster, as if it were created. Return the verdict without its patch.
 
     `gates` maps each Gate that was reviewed so far to the Gates that it waits for, so that dependency cycles are found.
-    If the manifest is a Gate, it is added.
+    If the manifest is a Gate, it is added. `default_namespace` is for a manifest that names no namespace.
     """
-    cycle_warnings: tuple[str, ...] = ()
     try:
         group, _, _ = text(document, "apiVersion").rpartition("/")
-        namespace = text(mapping(document, "metadata"), "namespace", "metadata.")
+        namespace = text(mapping(document, "metadata"), "namespace", "metadata.") or default_namespace
         request = Request("", (group, text(document, "kind")), "CREATE", namespace, "", "", document, {})
         if search := gate_search(request):
-            gates[search.start] = search.targets[search.start]
-            for gate in search.unread():
-                search.targets[gate] = gates.get(gate, GateTargets())
-            cycle_warnings = search.conclude()
+            gates[search.start] = targets_of(document, namespace)
+            while search.pending:
+                gate = search.next()
+                search.add(gate, gates.get(gate, ()))
+            refuse_cycle(search)
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     mutated = mutate(request, defaults)
-    validated = validate(request, defaults).with_new_warnings(cycle_warnings)
+    validated = validate(request, defaults)
     return Verdict(mutated.refusal or validated.refusal, (*mutated.warnings, *validated.warnings))
 
 
@@ -70,10 +74,22 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
         injection = inject(request.object, defaults, job)
     except InvalidInput as error:
         return Verdict(refusal=error.message)
+    if injection.ambiguity and _is_written_by_hand(KubePod(request.object)):
+        return Verdict(refusal=injection.ambiguity)
+    if injection.false_arrival and not is_made_by_workload(request.object):
+        return Verdict(refusal=injection.false_arrival)
     patch = tuple(difference(request.object, injection.pod))
     annotations = KubeObject(request.object).annotations if injection.requested.conditions else {}
-    warnings = (*injection.warnings, *(f"konductor: {warning}" for warning in selector_warnings(annotations)))
+    own_warnings = list(selector_warnings(annotations))
+    if injection.false_arrival:
+        own_warnings.append(injection.false_arrival)
+    warnings = (*injection.warnings, *(f"konductor: {warning}" for warning in own_warnings))
     return Verdict(warnings=warnings, patch=patch, requested=injection.requested)
+
+
+def _is_written_by_hand(pod: KubePod) -> bool:
+    """Return whether a new pod has no workload, and is neither restored from a backup nor reviewed a second time."""
+    return not pod.controller and not any(is_ours(container) for container in pod.init_containers)
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:
@@ -81,13 +97,13 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
     group, kind = request.kind
     if group == GROUP and request.operation == "DELETE":
         return Verdict(warnings=check_deletion(kind, request.old))
-    if not _is_stored(request):  # a refusal could block a deletion
+    if not is_stored(request):  # a refusal could block a deletion
         return _ALLOWED
     try:
         if group == GROUP:
-            search = gate_search(request)
-            cycle_warnings = search.conclude() if search else ()  # it has read no other Gate, but may name itself
-            return Verdict(warnings=(*check_object(kind, request.object, request.old), *cycle_warnings))
+            if search := gate_search(request):
+                refuse_cycle(search)  # no other Gate was read, but this one may name itself
+            return Verdict(warnings=check_object(kind, request.object, request.old))
         if request.kind in TEMPLATES:
             return Verdict(warnings=inspect(TEMPLATES[request.kind], request.object, request.old, defaults))
         if is_new_pod(request):
@@ -97,22 +113,20 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
     return _ALLOWED
 
 
-def gate_search(request: Request) -> GateSearch | None:
-    """Return a search for dependency cycles if the request gives a Gate a new spec; None for any other request.
+def gate_search(request: Request) -> CycleSearch | None:
+    """Return a search for the dependency cycles that a request adds. None unless it creates or updates a Gate.
 
     A *mirror* is not searched. That is a Gate resource which the controller creates for a gate that exists in Redis
     already, so a refusal would only hide the cycle.
     """
-    if request.kind != (GROUP, Kind.GATE) or not _is_stored(request):
+    if request.kind != (GROUP, Kind.GATE) or not is_stored(request):
         return None
     if mapping(mapping(request.object, "metadata"), "labels").get(MIRROR_LABEL) == "true":
         return None
-    if request.old and request.old.get("spec") == request.object.get("spec"):
-        return None
-    return GateSearch(request.object, request.namespace)
+    return search_from(request.object, request.old, request.namespace)
 
 
-def _is_stored(request: Request) -> bool:
+def is_stored(request: Request) -> bool:
     """Return whether the request creates or updates an object that has no `deletionTimestamp`.
 
     Other requests are never refused, because a refusal could block the deletion of an invalid object.

@@ -77,9 +77,10 @@ def _option(name: str, variable: str, text: str, **more: Any) -> Callable[[_Comm
 @_option(
     "--connect",
     "KONDUCTOR_CONNECT",
-    "Containers of annotated pods that get the connection by default: all, or those that name koncli.",
-    default="all",
-    type=click.Choice(("all", "detected")),
+    "Containers that get the connection by default: all, or those detected to name koncli or Konductor. "
+    "auto detects, except in namespaces with the label konductor.io/enabled=true.",
+    default="auto",
+    type=click.Choice(("auto", "all", "detected")),
 )
 @_option(
     "--pod-variables",

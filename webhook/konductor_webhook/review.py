@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from konductor_core.errors import InvalidInput, quoted
@@ -56,11 +56,6 @@ class Verdict:
     """The operations of a JSON Patch."""
     requested: ParsedAnnotations | None = field(default=None, compare=False)
     """The parsed annotations of a pod that is admitted, for further checks. They are not sent to the API server."""
-
-    def with_new_warnings(self, warnings: tuple[str, ...]) -> Verdict:
-        """Return the verdict with those of the warnings that it does not have yet."""
-        new_warnings = [warning for warning in warnings if warning not in self.warnings]
-        return replace(self, warnings=(*self.warnings, *new_warnings))
 
 
 def read(body: bytes) -> Request:

@@ -47,7 +47,7 @@
   labels: {severity: critical}
   annotations:
     summary: Redis evicts keys when it is full
-    description: It can then forget a lease, and grant a held lock again. Set maxmemory-policy to noeviction.
+    description: It can then forget a lease, so after the first eviction no lock is granted. Set maxmemory-policy to noeviction.
 - alert: KonductorNamespaceDisabled
   expr: max by (namespace) (konductor_namespace_disabled) == 1
   labels: {severity: warning}
@@ -166,7 +166,7 @@
   labels: {severity: warning}
   annotations:
     summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is near its limit of keys"
-    description: "It uses {{ $value | humanizePercentage }} of them. At the limit, a new run or key is refused. Lower its keyTTL, or delete old keys."
+    description: "It uses {{ $value | humanizePercentage }} of them. At the limit, a new run or key is refused. Set or lower its keyTTL, or delete old keys."
 - alert: KonductorPodWithoutLease
   expr: max by (namespace) (konductor_pods_without_lease) > 0
   for: 1m

@@ -1,6 +1,9 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
+  annotations:
+    # While an installation has a lower number, `koncli doctor` lists what the new defaults affect.
+    chart.konductor.io/defaults: "2"
   {{- include "konductor.metadata" (tuple . "controller" "konductor-controller") | nindent 2 }}
 spec:
   replicas: {{ .Values.controller.replicas }}
@@ -132,9 +135,6 @@ spec:
   value: {{ .Values.controller.metricsObjects | int | quote }}
 - name: KONDUCTOR_TENANCY
   value: {{ .Values.controller.tenancy }}
-- name: KONDUCTOR_SCRIPT_RIGHTS
-  {{- $rights := .Values.controller.scriptRights }}
-  value: {{ ternary (printf "%s," (join "," $rights)) $rights (kindIs "slice" $rights) | quote }}
 - name: KONDUCTOR_REDIS_MAXMEMORY
   value: {{ ternary (include "konductor.text" .Values.redis.maxmemory) "0" .Values.redis.enabled | quote }}
 - name: KONDUCTOR_MEMORY_QUOTA
@@ -143,8 +143,13 @@ spec:
   value: {{ include "konductor.text" .Values.controller.quotas.connections | quote }}
 - name: KONDUCTOR_OBJECT_QUOTA
   value: {{ .Values.controller.quotas.objects | int | quote }}
+{{- if include "konductor.replicated" . }}
 - name: KONDUCTOR_MIN_REPLICAS
-  value: {{ max .Values.controller.minReplicas (ternary 1 0 (ne (include "konductor.replicated" .) "")) | quote }}
+  value: {{ max (int .Values.controller.minReplicas) 1 | quote }}
+{{- else if ne (toString .Values.controller.minReplicas) "auto" }}
+- name: KONDUCTOR_MIN_REPLICAS
+  value: {{ .Values.controller.minReplicas | int | quote }}
+{{- end }}
 - name: KONDUCTOR_REDIS_POLICY
   value: {{ ternary "konductor-redis-clients" "" (and .Values.networkPolicy.enabled .Values.redis.enabled) | quote }}
 - name: KONDUCTOR_REDIS_TLS

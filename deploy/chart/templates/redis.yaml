@@ -228,8 +228,11 @@ redis.conf: |
   appendonly yes
   {{- if include "konductor.replicated" . }}
   {{- include "konductor.replicationConfig" . | nindent 2 }}
+  {{- else if .Values.redis.persistence.enabled }}
+  # A grant is on the volume before it is acknowledged, so the loss of the machine gives no lock a second holder.
+  appendfsync always
   {{- else }}
-  # What was acknowledged a second ago is on the volume; snapshots beside that would only cost.
+  # These data do not outlast the pod, so waiting for the disk would only cost.
   appendfsync everysec
   {{- end }}
   save ""

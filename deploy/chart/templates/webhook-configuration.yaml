@@ -381,8 +381,8 @@ webhooks:
   matchConditions:
   - name: ended
     expression: oldObject.?status.?phase.orValue('') == 'Failed' || ((oldObject.?status.?phase.orValue('') == 'Succeeded'
-      || 'konductor.io/main-container' in oldObject.metadata.?annotations.orValue({})) && oldObject.metadata.?annotations.orValue({}).exists(k,
-      k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup', 'konductor.io/on-lost', 'arrival.konductor.io/stopped']))
+      || 'konductor.io/main-container' in oldObject.metadata.?annotations.orValue({})) && (oldObject.metadata.?annotations.orValue({}).exists(k,
+      k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup', 'arrival.konductor.io/stopped']) || oldObject.metadata.?annotations.orValue({})[?'konductor.io/on-lost'].orValue('').contains('signal')))
   objectSelector:
     matchExpressions:
     - key: konductor.io/coordinated

@@ -116,9 +116,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [get]
-  # A Job made by hand repeats one of the other Jobs of its CronJob.
+  # A Job made by hand repeats one of the other Jobs of its CronJob. A Barrier without keys is refused if one CronJob
+  # arrives there and another waits.
   - apiGroups: [batch]
-    resources: [jobs]
+    resources: [jobs, cronjobs]
     verbs: [list]
   # The tombstone of a deleted pod has what the API server says of it.
   - apiGroups: [""]

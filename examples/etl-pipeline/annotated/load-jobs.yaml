@@ -19,7 +19,6 @@ spec:
         konductor.io/wait-barrier: transform-complete
         konductor.io/wait-timeout: 1h
         konductor.io/acquire-semaphore: load-concurrency
-        konductor.io/ttl: 30s
     spec:
       containers:
       - name: loader
@@ -60,7 +59,6 @@ spec:
         konductor.io/wait-barrier: transform-complete
         konductor.io/wait-timeout: 1h
         konductor.io/acquire-semaphore: load-concurrency
-        konductor.io/ttl: 30s
     spec:
       containers:
       - name: loader

@@ -7,6 +7,7 @@ The result is then adapted to local processes. The *keeper* is the injected side
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
@@ -16,6 +17,7 @@ from konductor_core.pods.plan import Custody, Plan
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.admit import review
+from konductor_webhook.injection.connection import connected_containers
 from konductor_webhook.injection.containers import FILES, FILES_MOUNT, SLIM_IMAGE, VOLUME_NAME, Defaults
 from konductor_webhook.injection.environment import CONNECTION
 from konductor_webhook.injection.inject import inject
@@ -25,7 +27,6 @@ if TYPE_CHECKING:
     from koncli.local.manifests.standins import Programs
     from konductor_core.values.identity import ObjectRef
     from konductor_webhook.injection.environment import PodJob
-    from konductor_webhook.validation.gate_cycles import GateTargets
 
 RUN_VARIABLE: Final = "KONDUCTOR_RUN_DIRECTORY"
 """The variable that tells the sidecar the path of its shared volume. Where mounts are not allowed, that path
@@ -43,7 +44,7 @@ class Admission:
         self.warnings: dict[str, None] = {}
         """The webhook's warnings in order, each only once, as kubectl prints them."""
         self._refusals = refusals
-        self._gates: dict[ObjectRef, GateTargets] = {}
+        self._gates: dict[ObjectRef, list[ObjectRef]] = {}
 
     def allows(self, document: Mapping[str, Any], where: str) -> bool:
         """Return whether the webhook admits the document; add its refusal otherwise."""
@@ -94,8 +95,12 @@ def _with_annotations(pod: Mapping[str, Any], added: Mapping[str, str]) -> Mappi
     return {**pod, "metadata": {**metadata, "annotations": annotations}}
 
 
-def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapping[str, Any]:
+def inject_into(
+    pod: Mapping[str, Any], programs: Programs, job: PodJob, namespace: Mapping[str, Any]
+) -> Mapping[str, Any]:
     """Return a pod with the webhook's containers, and with programs of this machine.
+
+    `namespace` is the metadata of the pod's namespace, and empty if the manifests do not have that Namespace.
 
     The webhook is told that the pod has `hostNetwork`, because all local pods share this machine's network. The
     keeper's local API then uses its socket.
@@ -103,7 +108,8 @@ def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapp
     spec = pod.get("spec")
     if not isinstance(spec, Mapping):
         return pod
-    injected = _inject_with_keeper({**pod, "spec": {**spec, "hostNetwork": True}}, job)
+    defaults = replace(_DEFAULTS, namespace=namespace)
+    injected = _inject_with_keeper({**pod, "spec": {**spec, "hostNetwork": True}}, defaults, job)
     # Drop `hostNetwork` again unless the user wrote it, and the volume with the connection's files (see `_adapted`).
     local_spec = {name: value for name, value in injected["spec"].items() if name != "hostNetwork" or name in spec}
     local_spec["volumes"] = [volume for volume in named(local_spec, "volumes") if volume != FILES]
@@ -121,24 +127,25 @@ def inject_into(pod: Mapping[str, Any], programs: Programs, job: PodJob) -> Mapp
     return {**injected, "spec": local_spec}
 
 
-def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any]:
+def _inject_with_keeper(pod: Mapping[str, Any], defaults: Defaults, job: PodJob) -> Mapping[str, Any]:
     """Inject as the webhook does, but give a keeper also to a pod that acquires with `sidecar: "false"`.
 
     In a cluster, the controller acquires for such a pod (`Custody.BOUND`). The runner acquires for no pod, so the pod
     would run without its permits. The pod is first validated as it is written.
     """
-    injection = inject(pod, _DEFAULTS, job)
+    injection = inject(pod, defaults, job)
     plan = Plan.of(injection.requested)
     if plan.custody is not Custody.BOUND:
         return injection.pod
+    connected_names = connected_containers(pod, injection.requested, defaults.namespace, defaults.connect)
     keeper_annotations: dict[str, str] = {
+        Annotation.CONNECT: ",".join(connected_names) or "none",  # the sidecar must not change who is connected
         Annotation.SIDECAR: "true",
         Annotation.WAIT_MODE: "schedule",
         Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
-        Annotation.ON_LOST: injection.requested.on_lost,  # acquire-for would change the default
         Annotation.EARLY_RELEASE: "false",
     }
-    injected = inject(_with_annotations(pod, keeper_annotations), _DEFAULTS, job).pod
+    injected = inject(_with_annotations(pod, keeper_annotations), defaults, job).pod
     if injection.requested.releases_when_ready:  # the runner releases, by stopping the keeper
         return _with_annotations(injected, {Annotation.SIDECAR: "false", Annotation.EARLY_RELEASE: WHEN_READY})
     return injected

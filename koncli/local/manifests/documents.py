@@ -211,8 +211,7 @@ class Documents:
         elif (why := _reason_to_refuse(group, kind, name, body)) is not None:
             self.refusals.refuse(where, why)
         elif not _is_used(body):
-            # A Namespace that decides who may use its locks has an effect, so it is not listed as left out.
-            if kind != "Namespace" or str(name) not in self.namespaces.declared:
+            if kind != "Namespace" or not self.namespaces.has_effect(str(name)):
                 self.skipped.setdefault(kind, []).append(str(name))
             if (group, kind) == ("", "Service"):  # nothing runs for it, but a condition may wait for its endpoints
                 self.services[namespace, str(name)] = body
@@ -348,9 +347,11 @@ class Documents:
         The pod is put into the namespace of the document `owner`. `job` describes its Job, if it has one. If the
         injection fails, the pod is refused, and returned without those containers.
         """
-        pod = placed(pod, self.namespaces.of(owner))
+        namespace = self.namespaces.of(owner)
+        pod = placed(pod, namespace)
+        namespace_metadata = self.namespaces.metadata.get(namespace, {})
         try:
-            pod = inject_into(in_run(pod, self.stand_ins.run), self.stand_ins.programs, job)
+            pod = inject_into(in_run(pod, self.stand_ins.run), self.stand_ins.programs, job, namespace_metadata)
         except InvalidInput as error:
             self.refusals.refuse(f"{where}: {path}" if path else where, error.message)
         return Fields(pod, where, self.refusals, path)

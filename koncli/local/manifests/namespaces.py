@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.check.documents import Document
+from konductor_core.check.documents import Document, mapping_in
 from konductor_core.check.reader import home_of, hosts_of
 from konductor_core.errors import InvalidInput
 from konductor_core.values.names import check_namespace
+from konductor_webhook.injection.connection import is_enabled
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,6 +28,8 @@ class Namespaces:
     """The namespaces that have documents. `home` comes first if it is among them."""
     declared: Mapping[str, Document] = field(default_factory=dict)
     """The Namespace documents, by name, that decide which other namespaces may use their locks."""
+    metadata: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The metadata of all Namespace documents, by name."""
 
     @classmethod
     def read(cls, parts: Sequence[Document], flag: str | None, default: str) -> Namespaces:
@@ -50,9 +53,14 @@ class Namespaces:
         includes_home = has_unplaced or home in first_places or not first_places
         names = tuple(dict.fromkeys((home, *first_places) if includes_home else first_places))
         declared = {part.declares: part for part in parts if part.declares}
+        metadata = {name: mapping_in(part.body, "metadata") for name, part in declared.items()}
         if len(names) == 1:  # keep only the namespaces that share their locks, or in which pods acquire
             declared = {name: declared[name] for name in hosts_of(parts) & declared.keys()}
-        return cls(home, names, declared)
+        return cls(home, names, declared, metadata)
+
+    def has_effect(self, name: str) -> bool:
+        """Return whether a Namespace document decides who may use its locks, or connects all of its pods to Redis."""
+        return name in self.declared or (name in self.names and is_enabled(self.metadata.get(name, {})))
 
     @property
     def are_several(self) -> bool:

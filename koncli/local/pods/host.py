@@ -16,6 +16,7 @@ from koncli.local.containers import isolation
 from koncli.local.containers.process import Launch
 from koncli.local.pods.values import environment, expand
 from koncli.local.pods.volumes import Rewriter
+from konductor_core.values.process import LOCAL_CONTAINER
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -42,31 +43,38 @@ class Host:
     """The folders in which programs are searched before this machine's PATH."""
     node: str
     connection: Mapping[str, str]
-    """The KONDUCTOR_… variables with which containers connect to Redis."""
+    """The KONDUCTOR_… variables with which containers connect to Redis. They include the password."""
     sources: Sources
     volumes: Volumes
     provided: Provided
     """The replacements for what a cluster provides, such as the names of Services."""
+    run_variables: Mapping[str, str] = field(default_factory=dict)
+    """The KONDUCTOR_… variables that describe the run, and contain no secret."""
     inherited: Mapping[str, str] = field(default_factory=lambda: dict(os.environ))
     """The environment of koncli itself."""
 
-    def base_variables(self) -> dict[str, str]:
-        """Return the variables of every program: PATH, HOME, LANG, TERM and the connection.
+    def base_variables(self, container: Container | None = None) -> dict[str, str]:
+        """Return PATH, HOME, LANG, TERM and the run's variables, for a container or for a command of the user.
 
-        An empty KUBECONFIG keeps a rehearsed `kubectl delete` away from the user's clusters.
+        As in a cluster, a container gets the connection only if the webhook or its author has given it the URL's
+        variable. An empty KUBECONFIG keeps a rehearsed `kubectl delete` away from the user's clusters.
         """
+        connection = self.connection
+        if container is not None and all(variable.name != "KONDUCTOR_REDIS_URL" for variable in container.env):
+            connection = {"KONDUCTOR_CONFIG": os.devnull}  # the user's config file may name a Redis, too
         kept = {name: self.inherited[name] for name in _INHERITED_VARIABLES if name in self.inherited}
         path = os.pathsep.join((str(self.provided.programs), *self.search, self.inherited.get("PATH", os.defpath)))
-        return kept | {"PATH": path, "KUBECONFIG": os.devnull, **self.connection}
+        return kept | {"PATH": path, "KUBECONFIG": os.devnull, **self.run_variables, **connection}
 
     def variables(self, container: Container, spec: PodSpec, identity: Identity) -> dict[str, str]:
         """Return the container's environment: the base, what Kubernetes and the webhook add, and the manifest's."""
-        base = self.base_variables() | {
+        base = self.base_variables(container) | {
             "HOSTNAME": (spec.hostname or identity.name)[:63],
             "KONDUCTOR_POD_NAME": identity.name,
             "KONDUCTOR_POD_NAMESPACE": identity.namespace,
             "KONDUCTOR_POD_UID": identity.uid,
             "KONDUCTOR_NODE_NAME": identity.node,
+            LOCAL_CONTAINER: f"{container.name}:local",
         }
         if identity.index is not None:
             base["JOB_COMPLETION_INDEX"] = str(identity.index)
@@ -97,7 +105,7 @@ class Host:
 
         # Without mounts, replace each mount path by the real one.
         rewrite = Rewriter({target: source for source, target, _ in mounts})
-        base_variables = self.base_variables()
+        base_variables = self.base_variables(container)
         workdir = rewrite(container.workdir) if container.workdir else str(volumes.workdir(container))
         # Variables of the base, such as PATH, contain paths of the host: leave those as they are.
         variables = {

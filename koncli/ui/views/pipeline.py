@@ -40,7 +40,7 @@ from konductor_core.explain.live.statuses import failures, is_superseded, unmet
 from konductor_core.explain.past.runs import PAUSE
 from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
-from konductor_core.values.legacy import workloads_of
+from konductor_core.values.pod_names import workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -1,9 +1,9 @@
 """Keeps Konductor's libraries of Redis Functions loaded on all masters. Namespaces' users can call but not load them.
 
 The functions are missing on a new master of a cluster, and on a server that has lost its data. Each version is a
-library of its own, and several are loaded side by side: pods of an earlier release, and images with another release of
-the Python library, call their own version. Such a version is removed once nothing has called it for a month, and no pod
-from that time is left.
+library of its own, and several are loaded side by side: pods of the previous release, and images with another release
+of the Python library, call their own version. Such a version is removed once nothing has called it for a month, and no
+pod from that time is left. That also holds for an unsupported version, whose calls are reported.
 """
 
 from __future__ import annotations
@@ -15,12 +15,15 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from redis.exceptions import OutOfMemoryError, RedisError
 
 from konductor_core.controller.datastore.redis_servers import RedisServers
-from konductor_core.drivers.failures import is_unsupported
+from konductor_core.drivers.failures import is_loaded_already, is_unsupported
 from konductor_core.storage.functions import LAST_USED
 from konductor_core.storage.library import NAME, SOURCE
+from konductor_core.storage.old_clients import CHECK_ANSWERED, CHECK_BEGINS, UNSUPPORTED, OldCall, old_call
 from konductor_core.values.durations import DAY
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.settings.config import Settings
@@ -47,12 +50,18 @@ the new controllers' connections.
 
 
 class FunctionLoader:
-    """Loads the functions of this release on every master, and those of other releases that a server has lost."""
+    """Loads the functions of this release on every master, and those of other releases that a server has lost.
 
-    def __init__(self, settings: Settings, store: RedisStore, cache: ClusterCache) -> None:
+    At each check, `on_old_call` gets the last call of each unsupported release on each master.
+    """
+
+    def __init__(
+        self, settings: Settings, store: RedisStore, cache: ClusterCache, on_old_call: Callable[[OldCall], None]
+    ) -> None:
         self._redis_servers = RedisServers(settings, store.driver)
         self._store = store
         self._cache = cache
+        self._on_old_call = on_old_call
         self._texts = {NAME: SOURCE, RESERVE: RESERVE_TEXT}
         """The source of each library that all masters should have, by the library's name."""
         self.problem = ""
@@ -88,15 +97,31 @@ class FunctionLoader:
         }
         for name in set().union(*names_by_server.values()) - self._texts.keys():
             await self._remember_source(name)
+        missing = [name for name in self._texts if any(name not in names for names in names_by_server.values())]
         problem = ""
-        for name in tuple(self._texts):
-            if any(name not in names for names in names_by_server.values()):
-                problem = await self._load(name) or problem
-            elif name not in {NAME, RESERVE} and await self._is_unused(name):
+        for name in missing:
+            problem = await self._load(name) or problem
+        self._set_problem(problem)
+        # This comes before `_is_unused`, whose first question to a library would otherwise pass for a call.
+        await self._find_old_calls()
+        for name in self._texts.keys() - {NAME, RESERVE, *missing}:
+            if await self._is_unused(name):
                 log.info("removing the functions %s, which nothing calls any more", name)
                 await self._run("FUNCTION", "DELETE", name)
                 del self._texts[name]
-        self._set_problem(problem)
+
+    async def _find_old_calls(self) -> None:
+        """Ask the libraries of unsupported releases when they were last called, and pass on the calls."""
+        for library in self._texts.keys() & UNSUPPORTED.keys():
+            await self._run("FCALL", CHECK_BEGINS, "0", library)
+            last_used_ms = await self._redis_servers.run("FCALL", library + LAST_USED, "0", masters=True)
+            if any(isinstance(answer, Exception) for answer in last_used_ms.values()):
+                continue  # a master may have just lost the library, which the next check loads again
+            first_checks_ms = await self._run("FCALL", CHECK_ANSWERED, "0", library)
+            now_ms = await self._store.now_ms()
+            for server in first_checks_ms.keys() & last_used_ms.keys():
+                if call := old_call(library, int(last_used_ms[server]), first_checks_ms[server], now_ms):
+                    self._on_old_call(call)
 
     async def _remember_source(self, name: str) -> None:
         """Read the source of another version from the masters, so that it can be loaded on a server that lacks it."""
@@ -122,8 +147,9 @@ class FunctionLoader:
 
     async def _try_to_load(self, name: str) -> list[Exception]:
         """Load a library on all masters, and return the errors of those that refused it."""
-        answers = await self._redis_servers.run("FUNCTION", "LOAD", "REPLACE", self._texts[name], masters=True)
-        return [answer for answer in answers.values() if isinstance(answer, Exception)]
+        answers = await self._redis_servers.run("FUNCTION", "LOAD", self._texts[name], masters=True)
+        errors = [answer for answer in answers.values() if isinstance(answer, Exception)]
+        return [error for error in errors if not is_loaded_already(error)]
 
     def _set_problem(self, problem: str) -> None:
         """Set `problem`, and log it if it is new. Empty text means that there is no problem any more."""

@@ -18,6 +18,7 @@ from redis.exceptions import RedisError, ResponseError
 from konductor_core.controller.datastore.functions import fields_of
 from konductor_core.controller.datastore.redis_servers import RedisServers
 from konductor_core.drivers._async.driver import AsyncDriver
+from konductor_core.drivers.eviction import eviction, info_fields
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import KonductorError
 from konductor_core.flows.maintenance import election
@@ -69,11 +70,6 @@ def user_of(namespace: str) -> str:
 
 def _digest(password: str) -> str:
     return sha256(password.encode()).hexdigest()  # keeps the password out of command logs
-
-
-def _sends_scripts(copies: list[dict[str, Any]]) -> bool:
-    """Return whether any of these copies of a user has the right to send Lua scripts."""
-    return any("+eval" in copy["commands"].split() for copy in copies)
 
 
 class RedisUserManager:
@@ -144,7 +140,7 @@ class RedisUserManager:
         return {maker for user in users for maker, db in user.marks if db == self._db}
 
     async def recognize(self, namespace: str, password: str) -> None:
-        """Mark a namespace's unmarked user, which an earlier release has made, if it has this `password`.
+        """Mark a namespace's unmarked user if it has this `password`. Up to stored format 4, users have no mark.
 
         The password comes from the namespace's Secret, so it proves that the user is this installation's.
         """
@@ -159,8 +155,8 @@ class RedisUserManager:
             for namespace in namespaces:
                 users = await self._candidates(namespace)
                 own_keys, _channels = acl.keys_and_channels(namespace)
-                # Prefer a user with a mark for this database. An earlier release has left no mark, so otherwise take
-                # an unmarked user with rights on the namespace's keys.
+                # Prefer a user with a mark for this database. Up to stored format 4 users have no mark, so otherwise
+                # take an unmarked user with rights on the namespace's keys.
                 marked = [user for user in users if any(db == self._db for _, db in user.marks)]
                 unmarked = [user for user in users if user.copies and not user.marks]
                 unmarked = [user for user in unmarked if own_keys in user.copies[0]["keys"].split()]
@@ -182,14 +178,12 @@ class RedisUserManager:
         *,
         name: str = "",
         keep_former: bool = False,
-        scripts: bool = False,
         hosts: Collection[str] = (),
     ) -> str:
         """Create a namespace's user, or reset its rights and password. Return its name. Raises `NamesTaken`.
 
         - `name` is the user name that the namespace's pods have, if any. It is preferred for a new user.
         - `keep_former` keeps the earlier passwords valid.
-        - `scripts` lets the user send Lua scripts.
         - `hosts` are the shared namespaces to which the user gets access.
 
         A disabled user stays disabled.
@@ -205,7 +199,7 @@ class RedisUserManager:
             digests = {_digest(password)}
             if keep_former:  # also on a server that has lost them
                 digests |= {digest for copy in user.copies for digest in copy["passwords"]}
-            await self._write(namespace, user, digests, hosts, scripts=scripts)
+            await self._write(namespace, user, digests, hosts)
         return user.name
 
     async def set_hosts(self, namespace: str, hosts: Collection[str]) -> None:
@@ -213,18 +207,30 @@ class RedisUserManager:
         async with self._write_lock:
             if user := await self._own_user(namespace):
                 digests = {digest for copy in user.trusted for digest in copy["passwords"]}
-                await self._write(namespace, user, digests, hosts, scripts=_sends_scripts(user.trusted))
+                await self._write(namespace, user, digests, hosts)
 
-    async def _write(
-        self, namespace: str, user: _User, digests: set[str], hosts: Collection[str], *, scripts: bool
-    ) -> None:
+    async def _write(self, namespace: str, user: _User, digests: set[str], hosts: Collection[str]) -> None:
         """Replace a user's passwords and rights in one command, so that a right that stays is never missing."""
         state = "off" if any("off" in copy["flags"] for copy in user.trusted) else "on"
         host_rights = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
         passwords = [f"#{digest}" for digest in digests]
-        words = ("reset", state, *passwords, *acl.tenant(namespace, scripts=scripts))
+        words = ("reset", state, *passwords, *acl.tenant(namespace))
+        if await self._server_evicts():
+            words += ("+info",)  # clients read the count of evicted keys after each grant
         await self._run("ACL", "SETUSER", user.name, *words, *host_rights, *self._read_rights, self._mark)
         await self._save()
+
+    async def _server_evicts(self) -> bool:
+        """Return whether a server evicts keys when it is full. Return False if the controller may not ask."""
+        try:
+            replies = await self._run("INFO", "memory")
+        except NoRights:
+            return False
+        return any(eviction(info_fields(reply)) for reply in replies.values())
+
+    def outdate_all(self) -> None:
+        """Make the next call of `outdated` return all users. Call this when the eviction policy has changed."""
+        self._servers_in_sync = set()
 
     async def delete(self, namespace: str) -> None:
         """Delete a namespace's user, if it has one; the servers close its connections."""
@@ -269,11 +275,6 @@ class RedisUserManager:
     async def is_guest(self, namespace: str) -> bool:
         """Return whether a namespace's user has access to a shared namespace."""
         return any(hosts for guest, hosts in await self.hosts() if guest == namespace)
-
-    async def sends_scripts(self, namespace: str) -> bool:
-        """Return whether a namespace's user may send scripts on any server."""
-        user = await self._own_user(namespace)
-        return user is not None and _sends_scripts(user.copies)
 
     async def disabled(self) -> set[str]:
         """Return the namespaces whose user is disabled on any server."""

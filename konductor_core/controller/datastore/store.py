@@ -136,9 +136,9 @@ class RedisStore:
         """
         return await self.run(objects.resolve(ref, run))
 
-    async def delete(self, key: ObjectRef, owner: str) -> bool:
-        """Delete an object of this owner; return False if it does not exist. Raises `Owned`."""
-        return await self.run(objects.delete(keys_of(key), owner))
+    async def delete(self, key: ObjectRef, owner: str, *, is_mirror: bool = False) -> bool:
+        """Delete an object of this owner as `objects.delete` does; return False if there is none. Raises `Owned`."""
+        return await self.run(objects.delete(keys_of(key), owner, is_mirror=is_mirror))
 
     async def objects(self, namespace: str) -> list[ObjectRef]:
         """Return every object of a namespace, except kinds that this version does not know. Raises `Unreadable`."""

@@ -29,7 +29,7 @@ class RecordedNamespaces(NamedTuple):
     namespaces: set[str]
     """The namespaces that the controllers have managed."""
     users: dict[str, str]
-    """The UID of each namespace that got a Redis user. The first release did not record this."""
+    """The UID of each namespace that got a Redis user. Stored format 1 lacks this record."""
 
     @classmethod
     async def read(cls, store: RedisStore) -> RecordedNamespaces:

@@ -13,11 +13,11 @@ from __future__ import annotations
 from contextlib import AsyncExitStack, suppress
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.controller.datastore.election_semaphore import ElectionSemaphore
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.installation.recorded_namespaces import RecordedNamespaces
 from konductor_core.errors import Denied, NotFound, WaitTimeout
 from konductor_core.flows.maintenance import installation, namespace_markers
-from konductor_core.handles._async.permits import AsyncSemaphore
 from konductor_core.handles.caller import Caller
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import keys as layout
@@ -51,7 +51,7 @@ async def take_over(own: str, store: RedisStore, users: RedisUserManager, settin
                 await store.run(installation.write_mark(former_mark))
                 raise Denied(
                     f"nothing was taken over: a controller of the other cluster still leads, in namespace {system}",
-                    hint="controllers up to 0.2.0 do not stand down: scale that Deployment to 0, or upgrade it",
+                    hint="scale the other cluster's controller Deployment to 0, and try again",
                 ) from None
         records = await RecordedNamespaces.read(store)  # the former leader may have added to them
         object_count = await _inherit(records, store)
@@ -70,7 +70,7 @@ async def _displace_leader(
     A leader releases the permit when it has seen the new mark and has stopped its work.
     """
     caller = Caller.of(settings.redis._replace(holder="take-over"), None)
-    semaphore = AsyncSemaphore(store.driver, caller, layout.ObjectKeys(system, Kind.SEMAPHORE, CONTROLLER))
+    semaphore = ElectionSemaphore(store.driver, caller, layout.ObjectKeys(system, Kind.SEMAPHORE, CONTROLLER))
     with suppress(NotFound):
         lease = await semaphore.acquire(
             ttl=LEASE_TTL_SECONDS, timeout=LEADER_TIMEOUT_SECONDS, renew=True, must_exist=True

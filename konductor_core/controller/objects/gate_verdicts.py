@@ -36,7 +36,7 @@ def restorable_status(gate: Resource, spec: GateSpec, installation: str, now_ms:
     has_moved = status.get("installation", installation) != installation
     if "conditionsHash" in status:
         has_changed = status["conditionsHash"] != spec.conditions_hash(gate.key.namespace)
-    else:  # an earlier release wrote the status, so any later change may have been one of the conditions
+    else:  # up to stored format 5 a status has no hash, so any later change may have been one of the conditions
         has_changed = status.get("observedGeneration", gate.generation) < gate.generation
     if not has_moved and not has_changed:
         return status

@@ -17,7 +17,7 @@ import logging
 from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.conditions import evaluate as gates
-from konductor_core.conditions.cycles import CycleSearch
+from konductor_core.conditions.cycles import CycleSearch, gates_to_open
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.work_queue import object_queue
@@ -65,6 +65,8 @@ class GateController:
         change."""
         self._targets: dict[ObjectRef, tuple[ObjectRef, ...]] = {}
         """The targets of each gate. A key of a keyed object is listed as that object."""
+        self._gates_to_open: dict[ObjectRef, list[ObjectRef]] = {}
+        """For each gate that waits for other gates to open, those gates."""
         self._recorder = recorder
         self._reported_remedies: dict[ObjectRef, set[tuple[str, str]]] = {}
         """For each undecided gate, the remedies that Events have reported, each paired with the resource's UID."""
@@ -86,6 +88,8 @@ class GateController:
         if ref.kind == Kind.GATE:
             references = gates.references(status.spec, ref.namespace) if isinstance(status, GateStatus) else ()
             self._set_targets(ref, tuple(dict.fromkeys(target.parent for target in references)))
+            conditions = status.spec.conditions if isinstance(status, GateStatus) else ()
+            self._set_gates_to_open(ref, gates_to_open(conditions, ref.namespace))
             is_followed = isinstance(status, GateStatus) and (_conditions_matter(status) or status.spec.keyed)
             self._state_reader.watch(ref, references if is_followed else ())
             if not is_followed:
@@ -110,22 +114,30 @@ class GateController:
     # ---------------------------------------------------------------------------------------------- dependencies
 
     def _set_targets(self, gate: ObjectRef, targets: tuple[ObjectRef, ...]) -> None:
-        """Record a gate's targets, and queue for reconciliation the gates whose cycles may have changed."""
-        former_targets = self._targets.get(gate, ())
-        if targets == former_targets:
+        """Record a gate's targets, and follow their changes."""
+        if targets == self._targets.get(gate, ()):
             return
         self._state_reader.follow(gate, targets)
-        affected = self._all_awaited_gates(gate)
         if targets:
             self._targets[gate] = targets
         else:
-            self._targets.pop(gate, None)
+            del self._targets[gate]
+
+    def _set_gates_to_open(self, gate: ObjectRef, awaited_gates: list[ObjectRef]) -> None:
+        """Record which gates a gate waits for, and queue for reconciliation the gates whose cycles may have changed."""
+        if awaited_gates == self._awaited_gates(gate):
+            return
+        affected = self._all_awaited_gates(gate)
+        if awaited_gates:
+            self._gates_to_open[gate] = awaited_gates
+        else:
+            del self._gates_to_open[gate]
         for affected_gate in affected | self._all_awaited_gates(gate):
             self._add(affected_gate)
 
     def _awaited_gates(self, gate: ObjectRef) -> list[ObjectRef]:
-        """Return the gates that a gate's conditions name."""
-        return [target for target in self._targets.get(gate, ()) if target.kind == Kind.GATE]
+        """Return the gates that must open before a gate can."""
+        return self._gates_to_open.get(gate, [])
 
     def _all_awaited_gates(self, gate: ObjectRef) -> set[ObjectRef]:
         """Return the gates that a gate waits for, directly or through others. Only these can be in a cycle with it."""
@@ -133,7 +145,7 @@ class GateController:
         unvisited = [gate]
         while unvisited:
             for awaited_gate in self._awaited_gates(unvisited.pop()):
-                if awaited_gate in self._targets and awaited_gate not in reached:
+                if awaited_gate in self._gates_to_open and awaited_gate not in reached:
                     reached.add(awaited_gate)
                     unvisited.append(awaited_gate)
         return reached - {gate}

@@ -95,23 +95,23 @@ class StatusSizes:
     def room(self, ref: ObjectRef, status: Mapping[str, Any]) -> int:
         """Return the bytes that each list in the next status of an object may have. `status` is the present one."""
         if ref not in self._sizes:
-            self._record_size(ref, status)
+            self.record(ref, status)
         bytes_of_others = self._namespace_sizes[ref.namespace] - self._sizes.get(ref, 0)
         has_room = bytes_of_others + MAX_BYTES <= MOST_BYTES
         if has_room and self._write_budgets[ref.namespace].left >= MAX_BYTES:
             return MAX_BYTES
         return SHORT_BYTES
 
-    def wrote(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
-        """Record the size of a status that was written, and charge it to the namespace's rate of writes."""
-        self._record_size(ref, status)
-        self._write_budgets[ref.namespace].use(self._sizes[ref])
+    def charge(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
+        """Charge a status that was written to the namespace's rate of writes."""
+        self._write_budgets[ref.namespace].use(len(json.dumps(status)))
 
     def forget(self, ref: ObjectRef) -> None:
         """Stop counting the status of an object, such as a deleted one."""
         self._namespace_sizes[ref.namespace] -= self._sizes.pop(ref, 0)
 
-    def _record_size(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
+    def record(self, ref: ObjectRef, status: Mapping[str, Any]) -> None:
+        """Record the size of an object's newest status, written or not."""
         self.forget(ref)
         self._sizes[ref] = len(json.dumps(status))
         self._namespace_sizes[ref.namespace] += self._sizes[ref]

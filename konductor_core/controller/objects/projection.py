@@ -211,7 +211,7 @@ def _status_fields(status: Status, before: Mapping[str, Any], room: int) -> dict
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
         document["holders"].sort(key=lambda holder: (holder["since"], holder["holder"]))
-    for name in (*_TOTAL_FIELD_OF_LIST, "failures", "holds", "competitors"):
+    for name in (*_TOTAL_FIELD_OF_LIST, "failures", "holds", "competitors", "repeated"):
         if isinstance(document.get(name), list):
             document[name] = _cut(document[name], room)
     return document

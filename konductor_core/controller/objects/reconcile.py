@@ -21,12 +21,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.store import BUSY_KEYS, keys_of
 from konductor_core.controller.objects.gate_verdicts import verdict_scope
-from konductor_core.controller.objects.limits import StatusSizes
-from konductor_core.controller.objects.projection import DEGRADED, Problem, project, project_absent, status_patch
+from konductor_core.controller.objects.projection import Problem, project, project_absent
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.explain.live.past_failures import is_past_failure
-from konductor_core.flows.maintenance import object_metadata
+from konductor_core.flows.maintenance import namespace_markers, object_metadata
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import Conflict, Forbidden, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus
@@ -35,13 +34,15 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import INHERITED_OWNER
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
+    from collections.abc import Awaitable, Callable
 
     from konductor_core.controller.datastore.history import HistoryReader
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.limits import ObjectLimit
     from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
-    from konductor_core.controller.observability.events import EventRecorder, EventWriter
+    from konductor_core.controller.objects.resource_client import ResourceClient
+    from konductor_core.controller.objects.status_writer import StatusWriter
+    from konductor_core.controller.observability.events import EventWriter
     from konductor_core.controller.observability.hold_times import HoldTimeRecorder
     from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.flows.reading.snapshots import KeysStatus
@@ -73,7 +74,8 @@ class Reconciler:
         *,
         history: HistoryReader,
         events: EventWriter,
-        recorder: EventRecorder,
+        resources: ResourceClient,
+        statuses: StatusWriter,
         hold_times: HoldTimeRecorder,
         restore: Callable[[str], Awaitable[None]],
         observe: Callable[[ObjectRef, Status | None], None],
@@ -90,7 +92,8 @@ class Reconciler:
         self._store = store
         self._history = history
         self._events = events
-        self._recorder = recorder
+        self._resources = resources
+        self._statuses = statuses
         self._hold_times = hold_times
         self._restore = restore
         """Restores a namespace if Redis has lost it. Awaited before a missing object is created anew."""
@@ -110,9 +113,6 @@ class Reconciler:
         self._obsolete_mirrors = obsolete_mirrors
         self._unwatched: set[ObjectRef] = set()
         """The resources that were in the cache before their kind was watched."""
-        self._sizes = StatusSizes()
-        self.degraded: dict[ObjectRef, str] = {}
-        """For each object that was restored incompletely, what was lost. Its next reconciliation writes the Event."""
         self._observed_keys: dict[ObjectRef, tuple[set[ObjectRef], int]] = {}
         """For each keyed object: its keys that `observe` has seen, and how many busy keys the last read skipped."""
 
@@ -125,7 +125,7 @@ class Reconciler:
         """
         is_watched = self._is_watched(key.kind)
         if key in self._unwatched:
-            await self._fetch(key)
+            await self._resources.fetch(key)
         requeue_after = await self._reconcile(key)
         if is_watched or self._cache.resource(key) is None:
             self._unwatched.discard(key)
@@ -137,7 +137,8 @@ class Reconciler:
         """Reconcile an object with its resource as the cache has it: an ordinary resource, a mirror, or none."""
         resource = self._cache.resource(key)
         if resource is not None and resource.is_mirror and resource.applied:
-            await self._adopt(resource)
+            if not await self._adopt(resource):
+                return 0.0  # the mirror has changed, perhaps by a status patch, which queues nothing
             resource = self._cache.resource(key)
         if resource is not None and not resource.is_mirror:
             return await self._reconcile_resource(resource)
@@ -153,7 +154,6 @@ class Reconciler:
         """If an object has no resource, tell `observe` that the object and its keys are gone."""
         if self._cache.resource(key) is None:
             self._observe(key, None)
-            self._sizes.forget(key)
             self._forget_keys(key)
 
     def _forget_keys(self, key: ObjectRef) -> None:
@@ -167,7 +167,8 @@ class Reconciler:
         try:
             status = await self._store.read(resource.key)
         except Unreadable as error:
-            reported_reasons = [condition.get("reason") for condition in resource.status.get("conditions", ())]
+            conditions = self._statuses.newest(resource).status.get("conditions", ())
+            reported_reasons = [condition.get("reason") for condition in conditions]
             if "Unreadable" not in reported_reasons:
                 log.warning("%s: %s", resource.key, error, exc_info=may_be_bug(error))
             return await self._update_status(resource, None, Problem("Unreadable", f"{error}; {error.hint}"))
@@ -179,8 +180,7 @@ class Reconciler:
             own_status = status if status is not None and status.owner == resource.owner else None
             return await self._update_status(resource, own_status, problem)
         if status is None:
-            await self._restore(resource.key.namespace)
-            status = await self._store.read(resource.key)
+            status = await self._read_after_restore(resource.key)
         if status is None and not await self._limit.admits(resource.key):
             return await self._update_status(resource, None, Problem("TooManyObjects", self._limit.message))
         if status is None or not _is_applied(status, resource, spec):
@@ -197,10 +197,18 @@ class Reconciler:
             return 0.0  # deleted in between
         return await self._update_status(resource, status)
 
+    async def _read_after_restore(self, key: ObjectRef) -> Status | None:
+        """Return an object's snapshot once its namespace is complete. None if it is missing for no loss of data."""
+        while True:
+            await self._restore(key.namespace)
+            status = await self._store.read(key)
+            if status is not None or await self._store.run(namespace_markers.is_marked(key.namespace)):
+                return status
+
     async def _update_status(
         self, resource: Resource, status: Status | None, problem: Problem | None = None
     ) -> float | None:
-        """Pass on the object's snapshot and its new history, and patch the resource's status if it differs.
+        """Pass on the object's snapshot and its new history, and have the resource's status written.
 
         `status` is None if the resource has no usable object. Return the seconds until the object is due again, or
         None.
@@ -209,45 +217,36 @@ class Reconciler:
         keys = None
         if status is not None and status.spec.keyed:
             keys = await self._read_keys(status)
+            if not keys.total and await self._store.read_summary(key) is None:
+                return 0.0  # Redis has just lost the object, and the restore needs the keys in the last status
         else:
             self._forget_keys(key)  # the object may have replaced a keyed one
         self._observe(key, _with_phase_of_newest_run(keys, status))
         if status is None:
-            await self._write_status(resource, None, None, problem)
+            await self._project(resource, None, None, problem)
             return None
 
-        # The history may stop a pod, so it comes before the status, which the API may refuse.
         try:
             page = await self._history.read(resource)
         except Unreadable:
-            await self._write_status(resource, status, keys, problem)  # the status does not depend on the history
+            await self._project(resource, status, keys, problem)  # the status does not depend on the history
             raise
         self._events.note(resource, status, page)
 
-        if not await self._write_status(resource, status, keys, problem):
-            return None  # deleted or changed: its watch makes the key due again
+        await self._project(resource, status, keys, problem)
         await self._store.run(self._hold_times.follow(status))  # for the metric of how long leases were held
         return 0.0 if page.is_full else _seconds_to_next_change(status, keys)
 
-    async def _write_status(
+    async def _project(
         self, resource: Resource, status: Status | None, keys: KeysStatus | None, problem: Problem | None
-    ) -> bool:
-        """Patch a resource's status if it differs. Return False if the resource was deleted or has changed."""
-        key = resource.key
-        loss = self.degraded.pop(key, "")
-        if loss and status:
-            # An Event, not a status condition: Helm, Flux and Argo CD would wait for such a condition to clear.
-            await self._recorder.emit(key, resource.uid, DEGRADED, loss, identity=str(status.now_ms))
-
+    ) -> None:
+        """Compute a resource's new status, and pass it to the `StatusWriter`."""
+        resource = self._statuses.newest(resource)
         if status is None:
             new_status = await self._status_without_object(resource, problem)
         else:
             new_status = self._status_from_snapshot(resource, status, keys, problem)
-        if patch := status_patch(resource.status, new_status):
-            if await self._patch(resource, {"status": patch}, part="status") is None:
-                return False
-            self._sizes.wrote(key, new_status)
-        return True
+        self._statuses.put(resource, new_status)
 
     async def _status_without_object(self, resource: Resource, problem: Problem | None) -> dict[str, Any]:
         """Return the new status of a resource that has no usable object in Redis."""
@@ -262,7 +261,7 @@ class Reconciler:
     ) -> dict[str, Any]:
         """Return the new status of a resource whose object has the snapshot `status`."""
         problem = problem or self._problem(status)
-        room = self._sizes.room(resource.key, resource.status)  # the bytes that each list of the status may have
+        room = self._statuses.room(resource)  # the bytes that each list of the status may have
         new_status = project(
             status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
         )
@@ -298,39 +297,23 @@ class Reconciler:
         self._observe_keys(status.ref, replace(keys, statuses=tuple(snapshots.values())))
         return keys
 
-    async def _patch(self, resource: Resource, patch: Mapping[str, Any], part: str = "") -> Resource | None:
-        """Patch a resource and return it, or None if it was deleted or has changed. The cache gets its new state."""
-        earlier = self._cache.resource(resource.key)
-        try:
-            body = await self._api.patch(resource.key, patch, version=resource.version, part=part)
-        except (ObjectMissing, Conflict):
-            await self._fetch(resource.key)
-            return None
-        patched = Resource.of(resource.kind, body)
-        self._cache.resources.put_reply(resource.key, patched, earlier=earlier, silently=True)
-        return patched
-
-    async def _fetch(self, key: ObjectRef) -> Resource | None:
-        """Read a resource from the API into the cache, and return it. None if it does not exist."""
-        earlier = self._cache.resource(key)
-        body = await self._api.get(key)
-        resource = None if body is None else Resource.of(Kind(key.kind), body)
-        self._cache.resources.put_reply(key, resource, earlier=earlier)
-        return resource
-
     # ------------------------------------------------------------------------------------------------- mirrors
 
-    async def _adopt(self, mirror: Resource) -> None:
-        """Turn a mirror that a user has applied into an ordinary resource, which then owns the object."""
-        if await self._patch(mirror, {"metadata": {"labels": {MIRROR_LABEL: None}}}):
-            log.info("%s: the mirror was applied and now owns the object", mirror.key)
+    async def _adopt(self, mirror: Resource) -> bool:
+        """Turn a mirror that a user has applied into an ordinary resource, which then owns the object.
+
+        Return False if the mirror was deleted or has changed.
+        """
+        if await self._resources.patch(mirror, {"metadata": {"labels": {MIRROR_LABEL: None}}}) is None:
+            return False
+        log.info("%s: the mirror was applied and now owns the object", mirror.key)
+        return True
 
     async def _reconcile_mirror(self, key: ObjectRef, mirror: Resource | None) -> float | None:
         """Reconcile an object that no resource defines with its mirror. Either of the two may be missing."""
         status = await self._store.read(key)
         if status is None and mirror is not None:
-            await self._restore(key.namespace)
-            status = await self._store.read(key)
+            status = await self._read_after_restore(key)
         # A backup tool such as Velero may bring a mirror back without its status, which always has an `epoch`. There is
         # then no state to write back to Redis, so the object is created anew from the mirror's spec.
         if status is None and mirror is not None and mirror.restored and "epoch" not in mirror.status:
@@ -347,6 +330,8 @@ class Reconciler:
         mirror = await self._ensure_mirror(key, status, mirror)
         if mirror is not None and not _mirror_matches(mirror, status):
             mirror = await self._update_mirror(mirror, status)
+            if mirror is None:
+                return 0.0  # it has changed, perhaps by a status patch, which queues nothing
         return None if mirror is None else await self._update_status(mirror, status)
 
     async def _ensure_mirror(self, key: ObjectRef, status: Status, cached: Resource | None) -> Resource | None:
@@ -357,7 +342,7 @@ class Reconciler:
         if recorded_uid != cached.uid:
             # The cache may still have the deleted mirror of an earlier object of this name. If that were recorded, its
             # deletion would count as a user's, and end the new object.
-            current = await self._fetch(key)
+            current = await self._resources.fetch(key)
             if current is None or current.uid != cached.uid:
                 return None  # the cache has changed, so the key is due again
             await self._record_mirror(key, cached.uid)
@@ -397,7 +382,7 @@ class Reconciler:
 
     async def _remove_orphan(self, key: ObjectRef, owner: str) -> float | None:
         """Delete the object of a deleted resource, unless the API still has that resource."""
-        resource = await self._fetch(key)
+        resource = await self._resources.fetch(key)
         if resource is not None and resource.owner == owner:
             return None  # the cache has changed, so the key is due again
         with suppress(Owned):  # by a new resource
@@ -413,11 +398,11 @@ class Reconciler:
         """
         if not recorded_uid or key == ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER):
             return None if self._cache.is_terminating(key.namespace) else await self._create_mirror(key, status)
-        resource = await self._fetch(key)
+        resource = await self._resources.fetch(key)
         if resource is not None and resource.uid == recorded_uid:
             return resource
         with suppress(Owned):  # by a new resource
-            if await self._store.delete(key, CLI):
+            if await self._store.delete(key, CLI, is_mirror=True):
                 log.info("%s: deleted, because its mirror was deleted", key)
         await self._record_mirror(key, "")
         return None
@@ -432,7 +417,7 @@ class Reconciler:
         except ObjectMissing:
             return None  # the namespace was deleted
         except (Conflict, Forbidden):
-            if await self._fetch(key) is None:
+            if await self._resources.fetch(key) is None:
                 raise
             return None
         mirror = Resource.of(Kind(key.kind), body)
@@ -448,7 +433,7 @@ class Reconciler:
         removed_fields = {name: None for name in mirror.spec if name not in spec}
         removed_labels = {name: None for name in mirror.own_labels if name not in status.labels}
         labels = {**removed_labels, **status.labels}
-        return await self._patch(mirror, {"metadata": {"labels": labels}, "spec": {**removed_fields, **spec}})
+        return await self._resources.patch(mirror, {"metadata": {"labels": labels}, "spec": {**removed_fields, **spec}})
 
 
 _UNKNOWN_PROBLEM: Final = Problem("Unknown", "The object is absent.")

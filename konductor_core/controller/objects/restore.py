@@ -3,8 +3,9 @@
 Each namespace has a *marker*, a Redis key. If the marker is missing, Redis has lost the namespace's data. Until an
 object is back, its holders keep trying to renew their leases, and its waiters keep asking.
 
-A status is slightly behind Redis, so the changes just before the loss cannot be restored. Neither can the entries that
-were cut from a status' lists, which the Event `Degraded` reports.
+The restore uses the newest status that this replica has computed, even if the API has not accepted it. That status is
+slightly behind Redis, so the changes just before the loss cannot be restored. Neither can the entries that were cut
+from a status' lists, which the Event `Degraded` reports. `unlisted_holders` protects the pods that a status lacks.
 
 A `status` is the field of a custom resource. A *keyed* object has many independent copies, its *keys*, such as `orders`
 in `mutex/table/orders`. An *epoch* lasts until an object is reset or created again. A *hold* is a lock with
@@ -21,33 +22,38 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.gate_verdicts import restorable_status
-from konductor_core.controller.watches.cluster_cache import moment_ms
+from konductor_core.controller.objects.recovered_state import recover, recover_keyed, superseded_participants
+from konductor_core.controller.objects.unlisted_holders import (
+    PAUSE_MS,
+    PAUSE_REASON,
+    PAUSED_BY,
+    count_unlisted,
+    describe_placeholders,
+)
+from konductor_core.controller.observability.faults import describe
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import namespace_markers, object_metadata, pod_arrivals
 from konductor_core.flows.maintenance import restore as recovery
-from konductor_core.flows.maintenance.restore import RecoveredState
-from konductor_core.models import STATUSES, BarrierSpec, Failure, GateSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
-from konductor_core.models.base import fields_of, json_name, shape_of
-from konductor_core.models.pauses import SlotPause
-from konductor_core.models.storing import Record, encode_status
+from konductor_core.flows.protocol.unreadable import may_be_bug
+from konductor_core.models import GateSpec, LockSpec, Pause, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
-from konductor_core.values import legacy
-from konductor_core.values.durations import DEFAULT_TTL, to_ms, to_text
+from konductor_core.values.durations import DEFAULT_TTL, rfc3339, to_text
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.members import member_name
-from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
 
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
+    from konductor_core.controller.objects.status_writer import StatusWriter
+    from konductor_core.controller.objects.unlisted_holders import PossibleHolder, UnlistedHolderGuard
     from konductor_core.controller.observability.faults import ErrorReporter
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Resource
+    from konductor_core.flows.maintenance.restore import RecoveredState
     from konductor_core.models import Spec
+    from konductor_core.models.storing import Record
 
-__all__ = ["NamespaceRestorer", "recover"]
+__all__ = ["NamespaceRestorer"]
 
 log = logging.getLogger(__name__)
 
@@ -55,9 +61,6 @@ INTERVAL: Final = 2.0
 """Seconds between two checks of the markers. That is well below the time for which holders try to renew."""
 CLEAN_UP_EVERY: Final = 15
 """The markers of deleted namespaces are looked for once in this many checks."""
-
-_FIELDS_OF_BUSY_KEY: Final = ("holdersTotal", "waiting", "listening")
-"""A key in a status is in use if one of these counts is not zero."""
 
 
 class NamespaceRestorer:
@@ -69,23 +72,24 @@ class NamespaceRestorer:
         store: RedisStore,
         error_reporter: ErrorReporter,
         *,
-        degraded: Callable[[ObjectRef, str], None],
+        statuses: StatusWriter,
         add: Callable[[ObjectRef], None],
         restored: Callable[[str], None],
         bound: Callable[[ObjectRef], list[Record]],
+        unlisted_holders: UnlistedHolderGuard,
         obsolete_mirrors: ObsoleteMirrors,
     ) -> None:
         self._cache = cache
         self._store = store
         self._error_reporter = error_reporter
-        self._on_incomplete = degraded
-        """Called with an object that could not be restored completely, and a sentence on what was lost."""
+        self._statuses = statuses
         self._add = add
         """Queues an object for reconciliation."""
         self._on_restored = restored
         """Called with a namespace after its objects are back."""
         self._bound_leases = bound
         """Returns an object's *bound* leases: those of running pods without a sidecar."""
+        self._unlisted_holders = unlisted_holders
         self._obsolete_mirrors = obsolete_mirrors
         """The resources that the cache may still have, although their objects were deleted with koncli or Python."""
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -119,50 +123,130 @@ class NamespaceRestorer:
         """If a namespace has no marker, restore its missing objects, and then set the marker.
 
         The marker comes last, so that it proves that the namespace is complete. If the controller dies before that, the
-        next one restores again.
+        next one restores again. If Redis loses its data again meanwhile, the restore begins again.
         """
         if await self._store.run(namespace_markers.is_marked(namespace)):
             return
+        resources: list[Resource] = []
         async with self._locks[namespace]:
-            if await self._store.run(namespace_markers.is_marked(namespace)):
-                return  # another task has restored it while this one waited for the lock
-            resources = [
-                resource for ref, resource in self._cache.resources.items.items() if ref.namespace == namespace
-            ]
-            for resource in resources:
-                was_deleted = resource in self._obsolete_mirrors
-                if not was_deleted:
-                    await self._restore_object(resource)
-            if restored := self._restored.pop(namespace, None):
-                log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, len(restored))
-                self._on_restored(namespace)
-            # If this reply is lost, the marker prevents another attempt. So all that a restore needs comes before it.
-            await self._store.run(namespace_markers.mark(self._store.system, namespace))
+            # Another task may have restored the namespace while this one waited for the lock.
+            while not await self._store.run(namespace_markers.is_marked(namespace)):
+                resources = [
+                    resource for ref, resource in self._cache.resources.items.items() if ref.namespace == namespace
+                ]
+                await self._restore_and_mark(namespace, resources)
         for resource in resources:
             self._add(resource.key)
 
-    async def _restore_object(self, resource: Resource) -> None:
-        """Restore one object, unless it exists, its spec is invalid, or its status has no state."""
+    async def _restore_and_mark(self, namespace: str, resources: list[Resource]) -> None:
+        """Restore the objects of a namespace, and set its marker unless Redis has lost its data meanwhile."""
+        token = await self._store.run(namespace_markers.begin_restore(namespace))
+        possible_holders = self._unlisted_holders.possible_holders(namespace)
+        for resource in resources:
+            if resource in self._obsolete_mirrors:
+                continue  # its object was deleted
+            async with self._error_reporter.contained(namespace, f"cannot restore {resource.key.id}"):
+                await self._restore_resource(self._statuses.newest(resource), possible_holders.get(resource.key, ()))
+        if restored := self._restored.pop(namespace, None):
+            log.warning("%s: Redis had lost this namespace; restored %d of its objects", namespace, len(restored))
+            self._on_restored(namespace)
+        # If this reply is lost, the marker prevents another attempt. So all that a restore needs comes before it.
+        await self._store.run(namespace_markers.mark(self._store.system, namespace, token))
+
+    async def _restore_resource(self, resource: Resource, holders: Sequence[PossibleHolder]) -> None:
+        """Restore the object of a resource with a valid spec: from its status, or without if that is damaged."""
         try:
             spec = resource.checked_spec()
         except InvalidInput:
             return  # reported when the spec is applied
+        # A pod cannot acquire a keyed lock without a key, or the reverse.
+        holders = [holder for holder in holders if _has_leases(spec) and bool(holder.lock.key) == spec.keyed]
+        try:
+            if not resource.status.get("epoch") and self._unlisted_holders.placeholders(holders):
+                resource = await self._without_state(resource)  # the lock was in use before its first status
+            await self._restore_object(resource, spec, holders)
+        except Unavailable:
+            raise
+        except Exception as error:  # of any kind, since users can write a status
+            log.warning("%s: cannot restore its status: %s", resource.key, describe(error), exc_info=may_be_bug(error))
+            await self._restore_without_status(resource, spec, holders, describe(error))
+
+    async def _restore_without_status(
+        self, resource: Resource, spec: Spec, holders: Sequence[PossibleHolder], cause: str
+    ) -> None:
+        """Let an object with a damaged status begin anew. A lock is paused for one TTL, as its holders are unknown.
+
+        The reconciler creates a barrier or the like.
+        """
+        message = f"Redis had lost it, and its status cannot be restored ({cause}), so it begins anew"
+        if isinstance(spec, SemaphoreSpec | LockSpec):
+            pause_ms = spec.ttl_ms or DEFAULT_TTL
+            await self._restore_object(await self._without_state(resource), spec, holders, pause_ms=pause_ms)
+            message += f": it is paused for {to_text(pause_ms)}, and running pods keep their permits until they stop"
+        self._statuses.report_loss(resource.key, message)
+
+    async def _without_state(self, resource: Resource) -> Resource:
+        """Return a resource with the status of an object that was created just now."""
+        now_ms = await self._store.now_ms(resource.key.namespace)
+        return replace(resource, status={"epoch": str(now_ms * 1000), "createdAt": rfc3339(now_ms)})
+
+    async def _restore_object(
+        self, resource: Resource, spec: Spec, holders: Sequence[PossibleHolder], *, pause_ms: int = 0
+    ) -> None:
+        """Restore one object, unless it exists or its status has no state.
+
+        `holders` are the pods that may hold the object or its keys. `pause_ms` is for a status that was discarded.
+        """
+        ref = resource.key
         if isinstance(spec, GateSpec):
-            now_ms = await self._store.now_ms(resource.key.namespace)
+            now_ms = await self._store.now_ms(ref.namespace)
             resource = replace(resource, status=restorable_status(resource, spec, self._cache.installation, now_ms))
+        if spec.keyed:
+            state, losses = recover_keyed(resource.status, spec)
+        else:
+            state, losses = recover(self._without_released(ref, resource.status), spec)
+        if state is None:
+            return
+
+        # Add what the pods show.
+        started_count, unstarted_count = count_unlisted(holders, resource.status)
+        state.lists["bound"] = self._bound_leases(ref)
+        state.lists["placeholders"] = self._unlisted_holders.placeholders(holders)
+        losses = _with_kept_leases(losses, len(state.lists["bound"]), started_count)
+
         # A *mirror* only shows an object that koncli or the library has created, and does not own it.
         owner = "cli" if resource.is_mirror else resource.owner
         if spec.keyed:
-            await self._restore_keys(resource, spec, owner)
-            state, losses = recover_keyed(resource.status, spec)
-        else:
-            state, losses = recover(self._without_released(resource.key, resource.status), spec)
-        if state is None:
+            await self._restore_keys(resource, spec, owner, holders)
+        await self._pause(ref, state, max(pause_ms, PAUSE_MS if unstarted_count else 0))
+        was_lost = await self._import(resource, spec, owner, state)
+        # Also for an object that exists: a program may have defined it anew since the loss.
+        self._unlisted_holders.watch(ref, holders, is_paused=was_lost and unstarted_count > 0)
+        if not was_lost:
             return
-        if bound_leases := self._bound_leases(resource.key):
-            state.lists["bound"] = bound_leases
-            if losses:
-                losses += "; pods without a sidecar have kept their leases"
+        if resource.is_mirror:
+            # A user may have deleted the mirror, and the watch not have reported that yet. Only with this record is the
+            # object then deleted too, instead of getting a new mirror.
+            await self._store.run(object_metadata.note_mirror(keys_of(ref), resource.uid))
+        await self._restore_superseded(resource, spec)
+        if losses:
+            log.warning("%s: restored, but %s", ref, losses)
+            self._statuses.report_loss(ref, f"Redis had lost it, and {losses}")
+
+    async def _pause(self, ref: ObjectRef, state: RecoveredState, pause_ms: int) -> None:
+        """Give the recovered state of a lock a pause from now on, unless it has one that ends later."""
+        if not pause_ms:
+            return
+        now_ms = await self._store.now_ms(ref.namespace)
+        until_ms = now_ms + pause_ms
+        if stored := state.fields.get("paused"):
+            stored_until_ms = Pause.parse(str(stored)).until_ms
+            if stored_until_ms is None or stored_until_ms >= until_ms:
+                return
+        state.fields["paused"] = Pause(reason=PAUSE_REASON, by=PAUSED_BY, since_ms=now_ms, until_ms=until_ms).stored
+
+    async def _import(self, resource: Resource, spec: Spec, owner: str, state: RecoveredState) -> bool:
+        """Write an object unless it exists. Return whether this call, or an earlier attempt, may have written it."""
         flow = recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)
         restored = self._restored[resource.key.namespace]
         was_attempted = resource.key in restored
@@ -170,25 +254,19 @@ class NamespaceRestorer:
         was_missing = await self._store.run(flow)
         if not was_missing and not was_attempted:
             restored.discard(resource.key)
-            return
-        if resource.is_mirror:
-            # A user may have deleted the mirror, and the watch not have reported that yet. Only with this record is the
-            # object then deleted too, instead of getting a new mirror.
-            await self._store.run(object_metadata.note_mirror(keys_of(resource.key), resource.uid))
-        await self._restore_superseded(resource, spec)
-        if losses:
-            log.warning("%s: restored, but %s", resource.key, losses)
-            self._on_incomplete(resource.key, f"Redis had lost it, and {losses}")
+        return resource.key in restored
 
     async def _restore_superseded(self, resource: Resource, spec: Spec) -> None:
         """Report to Redis again which participants of a restored object, or of its keys, were superseded."""
         statuses = (resource.status.get("keys") or []) if spec.keyed else [resource.status]
         for status in statuses:
-            if superseded := _superseded_participants(status):
+            if superseded := superseded_participants(status):
                 keys = keys_of(resource.key._replace(key=status.get("key", "")))
                 await self._store.run(pod_arrivals.report(keys, superseded, epoch=status["epoch"]))
 
-    async def _restore_keys(self, resource: Resource, spec: Spec, owner: str) -> None:
+    async def _restore_keys(
+        self, resource: Resource, spec: Spec, owner: str, holders: Sequence[PossibleHolder]
+    ) -> None:
         """Restore the keys that the status of a keyed object lists, the newest last.
 
         The object itself is restored after its keys. Until then, no other key is granted, and the holders of the
@@ -197,6 +275,9 @@ class NamespaceRestorer:
         bound_by_key = defaultdict(list)
         for lease in self._bound_leases(resource.key):
             bound_by_key[lease["object"]].append(lease)
+        holders_by_key = defaultdict(list)
+        for holder in holders:
+            holders_by_key[holder.lock].append(holder)
         for row in reversed(resource.status.get("keys") or []):
             ref = resource.key._replace(key=row["key"])
             # Pods can join the lease of a key as soon as that is back, so the records of its holds come with it.
@@ -205,8 +286,12 @@ class NamespaceRestorer:
             if losses:
                 log.warning("%s: restored, but %s", ref, losses)
             if state is not None:
-                # A restored key serves its waiters at once, so its bound leases must come back in the same call.
+                # A restored key serves its waiters at once, so what its pods show must come with the same call.
                 state.lists["bound"] = bound_by_key[keys_of(ref).id]
+                state.lists["placeholders"] = self._unlisted_holders.placeholders(holders_by_key[ref])
+                _started_count, unstarted_count = count_unlisted(holders_by_key[ref], row)
+                if unstarted_count:
+                    await self._pause(ref, state, PAUSE_MS)
                 object_epoch = resource.status["epoch"]
                 flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=object_epoch)
                 await self._store.run(flow)
@@ -232,147 +317,16 @@ class NamespaceRestorer:
                     self._locks.pop(namespace, None)
 
 
-# --------------------------------------------------------------------------------- what a status says about an object
+def _has_leases(spec: Spec) -> bool:
+    """Return whether an object's permits stay with their holders. Those of a rate limit only count starts."""
+    return isinstance(spec, LockSpec) or (isinstance(spec, SemaphoreSpec) and not spec.window_ms)
 
 
-def recover(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | None, str]:
-    """Return the state that can be restored from a resource's status, and a phrase that says what is lost.
-
-    The state is None if the status has none that fits the spec. The phrase is empty if nothing is lost.
-    """
-    if not status.get("epoch") or not status.get("createdAt"):
-        return None, ""
-    if isinstance(spec, BarrierSpec) and spec.cyclic != ("cycle" in status):
-        return None, ""  # a barrier whose `cyclic` has changed starts a new epoch
-    model = STATUSES[spec.kind]
-    state = RecoveredState(encode_status(model, status), {})
-    for field in fields_of(model):
-        if item_model := shape_of(field).of:
-            rows = [encode_status(item_model, item) for item in status.get(json_name(field)) or []]
-            state.lists[field.name] = [row for row in rows if row]  # waiters, for one, have no restored field
-    if isinstance(spec, SemaphoreSpec | LockSpec):
-        return _with_leases(state, status, spec)
-    return state, " and ".join(_losses_of_latch(status))
-
-
-def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | None, str]:
-    """Return the state of a keyed object without its keys, and a phrase on what is lost, like `recover`.
-
-    If some keys have holders that the status does not list, the object must grant nothing until those leases have
-    ended.
-    """
-    if not status.get("epoch") or not status.get("createdAt"):
-        return None, ""
-    state = RecoveredState(encode_status(Status, status), {})
-    keys = status.get("keys") or []
-    if not isinstance(spec, SemaphoreSpec | LockSpec):
-        return state, _describe_unlisted(status, "keys")
-    state.fields["paused"] = _stored_pause(status, "")
-    state.lists["holds"] = [encode_status(Hold, hold) for hold in status.get("holds") or []]
-    listed_count = sum(_is_busy(row) for row in keys)
-    missing_count = int(status.get("keysBusy", 0)) - listed_count
-    if missing_count <= 0:
-        return state, ""
-    delay_ms = to_ms(status.get("longestTTL", spec.ttl_ms / 1000))
-    return state._replace(delay_ms=delay_ms), (
-        f"its status did not list {missing_count} of {missing_count + listed_count} keys in use: it grants nothing for "
-        f"{to_text(delay_ms)}, the longest TTL of their leases"
-    )
-
-
-def _is_busy(row: Mapping[str, Any]) -> bool:
-    """Return whether a key in a status is held, waited for, or paused."""
-    return any(row.get(name) for name in _FIELDS_OF_BUSY_KEY) or bool(_stored_pause(row, row["key"]))
-
-
-def _with_leases(
-    state: RecoveredState, status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec
-) -> tuple[RecoveredState, str]:
-    """Complete the recovered state of a lock or semaphore, and return it with a phrase on what is lost.
-
-    This adds the values that a status has in several fields and Redis in one. If leases with slots were cut from the
-    status, it also adds the delay for which no slot is granted.
-    """
-    token_to_stop = ""  # of the lease that a mutex's newest request has superseded
-    longest_ttl_ms = spec.ttl_ms
-    for lease, holder in zip(state.lists["holders"], status.get("holders") or [], strict=True):
-        lease["pod"] = Owner(holder.get("pod", ""), within=holder.get("within", "")).place
-        lease["members"] = "\n".join(_stored_member(member) for member in holder.get("members") or [])
-        lease.setdefault("ttl", spec.ttl_ms)
-        longest_ttl_ms = max(longest_ttl_ms, int(lease["ttl"]))
-        if "supersededBy" in holder:
-            token_to_stop = str(lease["token"])
-        elif status.get("holderOutdated"):
-            token_to_stop = legacy.deferred_stop(holder["token"])
-    # A mutex with `onConflict` stores its newest request, and the lease that must stop for it, in one field.
-    newest = Newest(
-        moment_ms(status.get("newestAt")), status.get("newestUid", ""), token_to_stop, status.get("newest", "")
-    )
-    state.fields.update(latest=str(newest), paused=_stored_pause(status, status.get("key", "")))
-    if paused_slots := status.get("pausedSlots"):
-        lines = [SlotPause(slot=pause["slot"], **_pause_fields(pause)).line for pause in paused_slots]
-        state.fields["slotpauses"] = "\n".join(lines)
-    losses = _describe_unlisted(status, "holders", "leases", "have ended")
-    if losses and isinstance(spec, SemaphoreSpec) and spec.slots:
-        state = state._replace(delay_ms=longest_ttl_ms or DEFAULT_TTL)
-        losses += f": their slots are not known, so it is paused for {to_text(state.delay_ms)}"
-    return state, losses
-
-
-def _stored_pause(status: Mapping[str, Any], key: str) -> str:
-    """Return the pause of a key as Redis stores it, or empty text. An empty `key` means the whole object."""
-    for pause in status.get("pauses") or []:
-        if pause.get("key", "") == key:
-            return Pause(**_pause_fields(pause)).stored
-    return ""
-
-
-def _pause_fields(pause: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the arguments of `Pause` or `SlotPause` for a pause in a status."""
-    return {
-        "reason": pause.get("reason", ""),
-        "by": pause.get("by", ""),
-        "since_ms": moment_ms(pause.get("since")),
-        "until_ms": moment_ms(pause.get("until")) or None,
-    }
-
-
-def _stored_member(member: Mapping[str, str]) -> str:
-    """Return the name that Redis stores for a member of a shared lease in a status."""
-    owner = Owner(member.get("pod", ""), member.get("uid", ""), member.get("node", ""))
-    return member_name(owner, member.get("client", ""))
-
-
-def _describe_unlisted(status: Mapping[str, Any], field: str, noun: str = "", fate: str = "are lost") -> str:
-    """Return a phrase on the items that were cut from the status' list `field`. Empty if the list is complete."""
-    total = int(status.get(f"{field}Total", 0))
-    missing = total - len(status.get(field) or [])
-    return f"{missing} of its {total} {noun or field}, which its status did not list, {fate}" if missing > 0 else ""
-
-
-def _losses_of_latch(status: Mapping[str, Any]) -> list[str]:
-    """Return phrases on what cannot be restored of a *latch*: an object that opens, such as a barrier or wait group."""
-    losses = [_describe_unlisted(status, "members")]
-    if _describe_unlisted(status, "finished"):
-        losses.append("the names of the finished members are lost")
-    if status.get("phase") == "Waiting":  # a barrier that has opened or failed does not count any more
-        losses.append(_describe_unlisted(status, "arrivals"))
-    if status.get("cycle", 1) > 1:
-        losses.append("the arrivals of its earlier cycles are lost")
-    return [loss for loss in losses if loss]
-
-
-def _superseded_participants(status: Mapping[str, Any]) -> list[pod_arrivals.Expected]:
-    """Return the failed participants of a barrier or wait group that is closed only because they were superseded.
-
-    If they were not reported to Redis again, the object's timeout would raise an alert.
-    """
-    if not status.get("isSuperseded"):
-        return []
-    participants = []
-    for row in status.get("failures") or []:
-        values = {field.name: row[json_name(field)] for field in fields_of(Failure) if json_name(field) in row}
-        values["at_ms"] = moment_ms(row["at"])
-        failure = Failure(**values)
-        participants.append(pod_arrivals.Expected(failure.id, failure.name, failure, failure.lost, is_final=False))
-    return participants
+def _with_kept_leases(losses: str, bound_count: int, placeholder_count: int) -> str:
+    """Return the phrase on what a restore has lost, with what it has kept for running pods."""
+    phrases = [losses] if losses else []
+    if losses and bound_count:
+        phrases.append("pods without a sidecar have kept their leases")
+    if placeholder_count:
+        phrases.append(describe_placeholders(placeholder_count))
+    return "; ".join(phrases)

@@ -50,7 +50,9 @@ class Metrics:
         counter = partial(Counter, registry=self.registry)
         histogram = partial(Histogram, registry=self.registry)
         self.active = gauge("konductor_active", "1 if this replica is the active one.")
-        self.backlog = gauge("konductor_backlog", "Objects that are due or being reconciled; 0 on a standby.")
+        self.backlog = gauge(
+            "konductor_backlog", "Reconciliations and status patches that are pending; 0 on a standby."
+        )
         self.redis_up = gauge("konductor_redis_up", "1 if Redis answered the last check.")
         self.redis_writable = gauge("konductor_redis_writable", "1 if Redis accepted the write of the last check.")
         self.redis_memory = gauge(
@@ -63,7 +65,9 @@ class Metrics:
         self.redis_evicts = gauge("konductor_redis_evicts", "1 if Redis evicts keys when it is full.")
         self.api_up = gauge("konductor_api_up", "1 if the Kubernetes API answered the last call.")
         self.lag = histogram(
-            "konductor_lag_seconds", "Time from when an object was due until it was reconciled.", buckets=SECONDS
+            "konductor_lag_seconds",
+            "Time from when a reconciliation or status patch was due to its end.",
+            buckets=SECONDS,
         )
         self.reconcile = histogram(
             "konductor_reconcile_seconds", "Duration of the reconciliation of an object.", buckets=SECONDS
@@ -128,6 +132,12 @@ class Metrics:
         """Record a reconciliation: the seconds it was overdue, and the seconds it took."""
         self.lag.observe(waited + took)
         self.reconcile.observe(took)
+        if not ok:
+            self.failures.inc()
+
+    def wrote_status(self, _key: ObjectRef, waited: float, took: float, ok: bool) -> None:  # noqa: FBT001 - observer of a WorkQueue
+        """Record an attempt to write a status: the seconds it was overdue, and the seconds it took."""
+        self.lag.observe(waited + took)
         if not ok:
             self.failures.inc()
 

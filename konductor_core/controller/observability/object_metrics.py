@@ -205,10 +205,11 @@ class ObjectMetrics:
             self._namespaces.pop(ref, None)
 
     def note_keys(self, ref: ObjectRef, keys: KeysStatus) -> None:
-        """Store how near a keyed object is to its limit of keys. A lock's idle keys make room, so they are left out."""
+        """Store how near a keyed object is to its limit of keys. Idle keys that would make room are left out."""
         kind = Kind(ref.kind)
-        # A kind that `opens`, such as a barrier, is no lock.
-        self._keys_used_ratios[ref] = (keys.total if kind.opens else keys.busy) / keys_limit(kind)
+        # A kind that `opens`, such as a barrier, is no lock. Each key has a copy of its object's spec.
+        counts_idle_keys = kind.opens or any(key.spec.keeps_keys for key in keys.statuses)
+        self._keys_used_ratios[ref] = (keys.total if counts_idle_keys else keys.busy) / keys_limit(kind)
 
     def clear(self) -> None:
         """Remove the metrics of all objects."""
@@ -298,7 +299,7 @@ class ObjectMetrics:
             ),
             (
                 "keys_used_ratio",
-                "Share of the limit of keys in use, without the idle keys of locks.",
+                "Share of the limit of keys in use, without the idle keys that would make room.",
                 self._keys_used_ratios,
             ),
         ):

@@ -1,9 +1,9 @@
 """Watches the pods that concern Konductor, so that the controller is not sent every pod of the cluster.
 
 The webhook labels each pod that it changes, and one cluster-wide watch selects by that label. Two kinds of pod concern
-Konductor without the label: those that an earlier release has injected, and those that a user has connected to Redis by
-hand. To find them, the controller lists all unlabelled pods from time to time. It then watches their namespaces until
-they end.
+Konductor without the label: those that have only its annotations (stored format 1), and those that a user has connected
+to Redis by hand. To find them, the controller lists all unlabelled pods at its start and once a day. It then watches
+their namespaces until they end.
 """
 
 from __future__ import annotations
@@ -29,12 +29,8 @@ __all__ = ["PodWatcher"]
 
 MINUTE: Final = 60.0
 """One minute, in seconds."""
-UPGRADE: Final = frozenset({1, 10})
-"""Minutes after the controller's start at which the unlabelled pods are listed again. During an upgrade, the old
-webhook may still inject pods without the label.
-"""
 DAY: Final = 24 * 60
-"""Minutes between the regular lists of unlabelled pods, which find pods that users have connected to Redis."""
+"""Minutes between two lists of unlabelled pods, which find pods that users have connected to Redis."""
 
 
 class PodWatcher:
@@ -57,7 +53,7 @@ class PodWatcher:
             tasks.create_task(self._unlabelled.run())
             await self._labelled.synced.wait()
             for minute in itertools.count():
-                if minute in UPGRADE or minute % DAY == 0:
+                if minute % DAY == 0:
                     await retry(self._find_unlabelled, "listing the pods of the cluster")
                 else:
                     self._unlabelled.want("Pod", self._namespaces_with_unlabelled_pods())

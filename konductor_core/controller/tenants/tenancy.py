@@ -49,6 +49,7 @@ from konductor_core.pods.annotations import (
     TRUE,
     URL_KEY,
 )
+from konductor_core.settings.connection import ALLOW_EVICTION_KEY
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.durations import HOUR, SECOND, rfc3339, to_ms
 from konductor_core.values.guests import listed, namespace_of_user
@@ -63,7 +64,6 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.observability.faults import ErrorReporter
-    from konductor_core.controller.script_rights import ScriptRights
     from konductor_core.controller.tenants.network import RedisPolicy
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod, Resource
     from konductor_core.kube_client import KubernetesClient
@@ -105,8 +105,6 @@ class _Login(NamedTuple):
     password: str
     former_until_ms: int = 0
     """Until when the passwords before `password` are valid. 0 if there are none."""
-    scripts: bool = False
-    """True if the user may send Lua scripts, as the clients of the first release do."""
     user: str = ""
     """The user's name. Empty until the user is created."""
 
@@ -152,7 +150,6 @@ class ConnectionSecretManager:
         error_reporter: ErrorReporter,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
-        scripts: ScriptRights,
     ) -> None:
         self._cache = cache
         self._api = api
@@ -168,7 +165,6 @@ class ConnectionSecretManager:
         self._error_reporter = error_reporter
         self._settings = settings
         self._isolated = tenancy == "isolated"
-        self._scripts = scripts
         self._logins: dict[str, _Login] = {}
         """The login of each namespace, as this replica has last written it to Redis."""
         self._uids: dict[str, str] = {}
@@ -352,7 +348,6 @@ class ConnectionSecretManager:
 
         # The user and the network access come first, so that the URL in the Secret works as soon as pods can read it.
         login = await self._login(namespace, secret)
-        login = login._replace(scripts=await self._sends_scripts(namespace))
         if login != self._logins.get(namespace):
             if self._isolated:
                 login = await self._create_user(namespace, login)
@@ -418,14 +413,6 @@ class ConnectionSecretManager:
                 await self._report(namespace, "NotRotated", str(error), secret["metadata"]["uid"])
         return known if known.former_until_ms > now_ms else known._replace(former_until_ms=0)
 
-    async def _sends_scripts(self, namespace: str) -> bool:
-        """Return whether a namespace's user may send scripts. Nothing that its owner can write affects that."""
-        if not (self._isolated and self._scripts.keep):  # the administrator has named the namespaces, or all or none
-            return self._scripts.grants(namespace)
-        # With `--script-rights=keep`, each user keeps what it has: as we last wrote it, or else as Redis reports it.
-        known = self._logins.get(namespace)
-        return known.scripts if known else await self._users.sends_scripts(namespace)
-
     async def _create(self, key: ObjectRef, content: dict[str, str], former_until: str | None) -> None:
         """Create a namespace's Secret. Raises `Conflict` if it exists by now."""
         labels = {OWNER_LABEL: CONTROLLER, "app.kubernetes.io/part-of": "konductor"}
@@ -449,7 +436,9 @@ class ConnectionSecretManager:
         content = {URL_KEY: text}
         if authority := self._tls.authority:
             content[CA_KEY] = authority
-        if self._settings.min_replicas:
+        if self._settings.allow_eviction:
+            content[ALLOW_EVICTION_KEY] = "true"
+        if self._settings.min_replicas is not None:
             content[MIN_REPLICAS_KEY] = str(self._settings.min_replicas)
         if url.topology == "sentinel":
             sentinel = (self._settings.sentinel_username, self._settings.sentinel_password)
@@ -493,7 +482,6 @@ class ConnectionSecretManager:
                 login.password,
                 name=login.user,
                 keep_former=login.former_until_ms > 0,
-                scripts=login.scripts,
                 hosts=hosts,
             )
         return login._replace(user=user)

@@ -25,8 +25,8 @@ RULES: Final = (
     | rules("get create patch delete", *SPECS)
     | rules("patch", *SPECS, "Pod", part="status")
     | rules("get patch delete", "Pod")
-    | rules("get", "Job", "CronJob", "Deployment")
-    | rules("get list", "ReplicaSet", "ControllerRevision")
+    | rules("get", "Job", "Deployment")
+    | rules("get list", "CronJob", "ReplicaSet", "ControllerRevision")
     | rules("get list watch create patch delete", "WaitRecord")  # some clusters ask for `delete` to change an owner
     | rules("get list watch", "StatefulSet", "DaemonSet", "Service")
     | rules("list watch", "EndpointSlice")

@@ -160,10 +160,6 @@ class AwaitedObject:
         return cls(key, subject.version, awaited_state(kind, body), subject.uid, generation, template=template)
 
 
-Workload = AwaitedObject
-"""The name of `AwaitedObject` in earlier releases."""
-
-
 @dataclass(frozen=True, slots=True)
 class Namespace:
     """A Kubernetes namespace, with the labels and annotations that concern Konductor."""

@@ -71,16 +71,12 @@ class AsyncDriver:
         """True if an acquire may return before Redis has confirmed the lease's full TTL."""
         self.has_held = False
         """True once the client has had a lease. It then keeps a connection for calls, even if Redis has no other."""
+        self.is_closed = False
         self.on_progress: Notify | None = None
         """Gets the progress of the waits that have no callback of their own."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return AsyncDriver, self.deployment.given  # another process connects by itself
-
-    @property
-    def replicas(self) -> int:
-        """The number of replicas that must acknowledge a write."""
-        return self.deployment.options.replicas
 
     @property
     def servers(self) -> AsyncServers:
@@ -229,6 +225,7 @@ class AsyncDriver:
 
     async def close(self) -> None:
         """Close all connections of this process or event loop for good."""
+        self.is_closed = True
         await self._local.close()
 
 

@@ -18,7 +18,6 @@ from redis.exceptions import RedisError, ResponseError
 from konductor_core.drivers._async.sentinels import AsyncSentinels
 from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, AsyncFlag
-from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
 from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
 from konductor_core.drivers.topology.pools import PoolState
@@ -156,7 +155,7 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
         return await self.background.within(until, lambda: self._connect(seconds, assured), late=self.release)
 
     async def _connect(self, seconds: float, assured: float) -> AsyncConnection:
-        """Find the server, connect, and check its role and eviction policy. Each step may take `seconds`."""
+        """Find the server, connect, and check its role. Each step may take `seconds`."""
         target: Target = self._target  # type: ignore[assignment]
         if sentinels := self.sentinels:
             sentinels.listen(self.follow)
@@ -176,9 +175,6 @@ class AsyncConnectionPool(PoolState[AsyncConnection]):
                     sentinels.check_role(await connection.exchange(HELLO, timeout))
                 if target != self._master:
                     raise redis.ConnectionError("another server is the master now")  # noqa: TRY301 - to drop it
-            if self.options.may_ask_info and is_unchecked(target):
-                with suppress(ResponseError):  # not every user may ask
-                    warn_of_eviction(await connection.exchange(INFO, timeout))
             self.known = True
             self._check_open()  # it may have been closed meanwhile
         except BaseException:

@@ -10,12 +10,14 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._async.pool import AsyncConnectionPool
 from konductor_core.drivers._async.sentinels import AsyncSentinels
 from konductor_core.drivers._async.server import AsyncServer
+from konductor_core.drivers._async.witnesses import AsyncWitnesses
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
+    from konductor_core.drivers.options import Address, Target
     from konductor_core.drivers.topology.deployment import Deployment
 
 __all__ = ["AsyncServers", "servers_of"]
@@ -68,7 +70,12 @@ class AsyncCluster:
 
     def __init__(self, deployment: Deployment) -> None:
         options, seeds = deployment.options, deployment.url.hosts
-        self._map = SlotMap(seeds, lambda address: AsyncServer(AsyncConnectionPool(options, address)), options.remap)
+
+        def server_at(address: Address) -> AsyncServer:
+            return AsyncServer(AsyncConnectionPool(options, address), self._confirms)
+
+        self._map = SlotMap(seeds, server_at, options.remap)
+        self._witnesses = AsyncWitnesses()
         self.background = AsyncBackground()
         """Runs the flows that outlast their callers. They end when the connections are closed."""
 
@@ -97,6 +104,17 @@ class AsyncCluster:
         for server in self._map.close():
             await server.close()
         await self.background.ended()
+
+    async def _confirms(self, server: Target, key: str, until: float) -> bool:
+        """Return whether a majority of the masters answers, and all of these say that `server` has the key."""
+
+        async def names_server(master: Address, answer_by: float) -> bool:
+            if master == server:  # it has just run a call on the key
+                return True
+            answer = await self._map.at(master).perform(SLOTS, answer_by)
+            return self._map.owner_in(answer.reply, master, key) == server
+
+        return await self._witnesses.agree(self._map.master_addresses(), names_server, until)
 
     async def _learn(self, until: float) -> None:
         """Load the slot map from the first server that has one. Raises the last error if none has.

@@ -19,15 +19,18 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis.exceptions import RedisError, ResponseError
 
+from konductor_core.drivers._async.witnesses import AsyncWitnesses
 from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.failures import HiddenMasterError, NoMasterError
 from konductor_core.drivers.topology.sentinels import SentinelList
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import tolerate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from konductor_core.drivers.options import Address, Options
+    from konductor_core.drivers.options import Address, Options, Target
 
 __all__ = ["AsyncSentinels"]
 
@@ -39,6 +42,10 @@ PAUSE: Final = 1.0
 """Seconds before each later subscription."""
 POLL_INTERVAL: Final = 1.0
 """Seconds between two checks for a promotion, by a user that may not subscribe to promotions."""
+MIN_TIMEOUT: Final = 0.05
+"""Seconds that a Sentinel gets for each step, even if its caller has less."""
+NO_REPLICA_MAX_AGE: Final = 5.0
+"""Seconds for which a Sentinel's answer that it knows no replica counts."""
 MASTERS: Final = ("SENTINEL", "MASTERS")
 
 
@@ -51,6 +58,7 @@ class AsyncSentinels(SentinelList):
         self._closed = AsyncFlag()
         self._is_listening = False
         self._subscription: AsyncConnection | None = None
+        self._witnesses = AsyncWitnesses()
 
     async def master(self, *, is_patient: bool = False) -> Address:
         """Return the address of the master. Raises `RedisError`.
@@ -81,12 +89,28 @@ class AsyncSentinels(SentinelList):
             raise HiddenMasterError("a Sentinel has promoted a replica, and does not name it")
         return self._address(*reply)
 
-    async def ask(self, host: Address, *words: str) -> Any:  # noqa: ANN401 - any reply
-        """Return the reply of one Sentinel to a command. Raises `RedisError`."""
+    async def confirm(self, master: Target, until: float) -> bool:
+        """Return whether a majority of the Sentinels answers, and all of these see `master` as healthy and staying."""
+
+        async def confirms(host: Address, answer_by: float) -> bool:
+            return self._confirms(await self.ask(host, *MASTERS, until=answer_by), master)
+
+        return await self._witnesses.agree(self.hosts, confirms, until)
+
+    async def know_no_replica(self, until: float) -> bool:
+        """Return whether the Sentinels know no replica at all, not even a dead one, so that no failover can come."""
+        if self._no_replica_at is not None and boottime() > self._no_replica_at + NO_REPLICA_MAX_AGE:
+            self._no_replica_at = None
+            with tolerate(RedisError):  # without an answer there may be a replica
+                self._service_in(await self.ask(self.hosts[0], *MASTERS, until=(boottime() + until) / 2))
+        return self._no_replica_at is not None
+
+    async def ask(self, host: Address, *words: str, until: float = inf) -> Any:  # noqa: ANN401 - any reply
+        """Return the reply of one Sentinel to a command. Raises `RedisError`, also after the moment `until`."""
         connection = AsyncConnection(self._options, host)
         try:
-            await connection.open(inf)
-            return await connection.exchange(words)
+            await connection.open(max(MIN_TIMEOUT, until - boottime()))
+            return await connection.exchange(words, max(MIN_TIMEOUT, min(self._options.timeout, until - boottime())))
         finally:
             connection.close()
 

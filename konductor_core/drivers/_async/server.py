@@ -9,27 +9,39 @@ from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
 from konductor_core.drivers._async.call_limiter import AsyncCallLimiter
 from konductor_core.drivers._async.multiplexer import AsyncWaitMultiplexer
+from konductor_core.drivers._async.replicas import AsyncReplicaWait
+from konductor_core.drivers._async.survey import GRANTING, AsyncSurvey
 from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscriptions
-from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
+from konductor_core.drivers.failures import is_demoted, is_full, is_loaded_already, lacks_functions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
-from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
+from konductor_core.flows.protocol.steps import Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import is_interruption, reraise_interruption, tolerate
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.drivers._async.pool import AsyncConnectionPool
     from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+    from konductor_core.drivers.options import Target
 
 __all__ = ["AsyncServer"]
 
 
 class AsyncServer:
-    """Runs steps on one server. Every method raises `RedisError`."""
+    """Runs steps on one server. Every method raises `RedisError`.
 
-    def __init__(self, pool: AsyncConnectionPool) -> None:
+    A master of a cluster gets `cluster_confirms`, which `AsyncReplicaWait` describes.
+    """
+
+    def __init__(
+        self, pool: AsyncConnectionPool, cluster_confirms: Callable[[Target, str, float], Any] | None = None
+    ) -> None:
         self.pool = pool
+        self._survey = AsyncSurvey(pool, is_in_cluster=cluster_confirms is not None)
+        self.replicas = AsyncReplicaWait(pool, self._survey, cluster_confirms)
         self.subscriptions = AsyncSubscriptions(pool)
         self._call_limiter = AsyncCallLimiter()
         self.multiplexer = AsyncWaitMultiplexer(pool, self._call_limiter)
@@ -97,10 +109,13 @@ class AsyncServer:
             except ResponseError as error:
                 reraise_interruption(error)  # do not swallow what a signal handler has raised
                 reply = await self._repair(connection, step, error, until)
-            acks = 0
-            wanted_acks = pool.options.replicas  # as of now: the deployment may change during a wait
-            if wanted_acks and type(step) is Call and step.replicas:
-                acks = await self._wait_for_replicas(connection, step, until)
+            acks = wanted_acks = 0
+            eviction = self._survey.eviction
+            if type(step) is Call and (step.replicas or step.function in GRANTING):
+                if self._survey.is_due(step, reply):
+                    eviction = await self._survey.repeat(connection, step.key, until)
+                if step.replicas and self.replicas.is_needed:
+                    acks, wanted_acks = await self.replicas.wait(connection, step, until)
         except BaseException as error:
             is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
             if is_redis_failure and is_demoted(error):
@@ -113,7 +128,7 @@ class AsyncServer:
         pool.release(connection)
         self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted_acks)
+        return Answer(sent, reply, acks, received, wanted_acks, eviction)
 
     async def _repair(
         self, connection: AsyncConnection, step: Call | Command, error: ResponseError, until: float
@@ -129,26 +144,11 @@ class AsyncServer:
         if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
             step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
         elif isinstance(step, Call) and lacks_functions(error):
-            await connection.exchange(("FUNCTION", "LOAD", "REPLACE", SOURCE), self.pool.timeout(until))
+            try:
+                await connection.exchange(("FUNCTION", "LOAD", SOURCE), self.pool.timeout(until))
+            except ResponseError as refusal:
+                if not is_loaded_already(refusal):  # by another client
+                    raise
         else:
             raise error
         return await connection.exchange(step.words, self.pool.timeout(until))
-
-    async def _wait_for_replicas(self, connection: AsyncConnection, call: Call, until: float) -> int:
-        """Return the number of replicas that have acknowledged a call.
-
-        Behind Sentinels, too few raise `UnacknowledgedError`, so that the call is repeated: a master without replicas
-        may be about to be replaced. Elsewhere they do so only for a `CONFIGURED` call. A `REPORTED` one leaves the
-        decision to its flow, and a `BEHIND_SENTINELS` one returns 0 without waiting.
-        """
-        pool = self.pool
-        is_required = call.replicas == CONFIGURED or pool.sentinels
-        if not is_required and call.replicas != REPORTED:
-            return 0
-        wanted_acks = pool.options.replicas
-        # WAIT gets at most 80 % of the time left, in ms, so that its reply comes before the deadline.
-        wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
-        acks: int = await connection.exchange(("WAIT", wanted_acks, wait_ms), pool.timeout(until))
-        if acks < wanted_acks and is_required:
-            raise UnacknowledgedError(f"{acks} of {wanted_acks} replicas acknowledged")
-        return acks

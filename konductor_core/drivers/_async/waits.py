@@ -188,7 +188,7 @@ class AsyncSession:
         Return None if there is no such connection, if sending fails, or if replicas must acknowledge calls.
         """
         borrowed = self._borrowed
-        if isinstance(borrowed, _Blocker) and not borrowed.pool.options.replicas:
+        if isinstance(borrowed, _Blocker) and self._server and not self._server.replicas.is_needed:
             with tolerate(RedisError):
                 await borrowed.send(call)
                 self._borrowed = None

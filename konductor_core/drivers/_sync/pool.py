@@ -17,7 +17,6 @@ import redis
 from redis.exceptions import RedisError, ResponseError
 
 from konductor_core.drivers._sync.sentinels import Sentinels
-from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
 from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.thread_runtime.connection import Connection
 from konductor_core.drivers.thread_runtime.runtime import Background, Flag
@@ -157,7 +156,7 @@ class ConnectionPool(PoolState[Connection]):
         return self.background.within(until, lambda: self._connect(seconds, assured), late=self.release)
 
     def _connect(self, seconds: float, assured: float) -> Connection:
-        """Find the server, connect, and check its role and eviction policy. Each step may take `seconds`."""
+        """Find the server, connect, and check its role. Each step may take `seconds`."""
         target: Target = self._target  # type: ignore[assignment]
         if sentinels := self.sentinels:
             sentinels.listen(self.follow)
@@ -177,9 +176,6 @@ class ConnectionPool(PoolState[Connection]):
                     sentinels.check_role(connection.exchange(HELLO, timeout))
                 if target != self._master:
                     raise redis.ConnectionError("another server is the master now")  # noqa: TRY301 - to drop it
-            if self.options.may_ask_info and is_unchecked(target):
-                with suppress(ResponseError):  # not every user may ask
-                    warn_of_eviction(connection.exchange(INFO, timeout))
             self.known = True
             self._check_open()  # it may have been closed meanwhile
         except BaseException:

@@ -11,12 +11,14 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._sync.pool import ConnectionPool
 from konductor_core.drivers._sync.sentinels import Sentinels
 from konductor_core.drivers._sync.server import Server
+from konductor_core.drivers._sync.witnesses import Witnesses
 from konductor_core.drivers.thread_runtime.runtime import Background
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
+    from konductor_core.drivers.options import Address, Target
     from konductor_core.drivers.topology.deployment import Deployment
 
 __all__ = ["Servers", "servers_of"]
@@ -69,7 +71,12 @@ class Cluster:
 
     def __init__(self, deployment: Deployment) -> None:
         options, seeds = deployment.options, deployment.url.hosts
-        self._map = SlotMap(seeds, lambda address: Server(ConnectionPool(options, address)), options.remap)
+
+        def server_at(address: Address) -> Server:
+            return Server(ConnectionPool(options, address), self._confirms)
+
+        self._map = SlotMap(seeds, server_at, options.remap)
+        self._witnesses = Witnesses()
         self.background = Background()
         """Runs the flows that outlast their callers. They end when the connections are closed."""
 
@@ -98,6 +105,17 @@ class Cluster:
         for server in self._map.close():
             server.close()
         self.background.ended()
+
+    def _confirms(self, server: Target, key: str, until: float) -> bool:
+        """Return whether a majority of the masters answers, and all of these say that `server` has the key."""
+
+        def names_server(master: Address, answer_by: float) -> bool:
+            if master == server:  # it has just run a call on the key
+                return True
+            answer = self._map.at(master).perform(SLOTS, answer_by)
+            return self._map.owner_in(answer.reply, master, key) == server
+
+        return self._witnesses.agree(self._map.master_addresses(), names_server, until)
 
     def _learn(self, until: float) -> None:
         """Load the slot map from the first server that has one. Raises the last error if none has.

@@ -10,27 +10,39 @@ from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
 from konductor_core.drivers._sync.call_limiter import CallLimiter
 from konductor_core.drivers._sync.multiplexer import WaitMultiplexer
-from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
+from konductor_core.drivers._sync.replicas import ReplicaWait
+from konductor_core.drivers._sync.survey import GRANTING, Survey
+from konductor_core.drivers.failures import is_demoted, is_full, is_loaded_already, lacks_functions
 from konductor_core.drivers.thread_runtime.subscriptions import Subscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
-from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
+from konductor_core.flows.protocol.steps import Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import is_interruption, reraise_interruption, tolerate
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.drivers._sync.pool import ConnectionPool
+    from konductor_core.drivers.options import Target
     from konductor_core.drivers.thread_runtime.connection import Connection
 
 __all__ = ["Server"]
 
 
 class Server:
-    """Runs steps on one server. Every method raises `RedisError`."""
+    """Runs steps on one server. Every method raises `RedisError`.
 
-    def __init__(self, pool: ConnectionPool) -> None:
+    A master of a cluster gets `cluster_confirms`, which `ReplicaWait` describes.
+    """
+
+    def __init__(
+        self, pool: ConnectionPool, cluster_confirms: Callable[[Target, str, float], Any] | None = None
+    ) -> None:
         self.pool = pool
+        self._survey = Survey(pool, is_in_cluster=cluster_confirms is not None)
+        self.replicas = ReplicaWait(pool, self._survey, cluster_confirms)
         self.subscriptions = Subscriptions(pool)
         self._call_limiter = CallLimiter()
         self.multiplexer = WaitMultiplexer(pool, self._call_limiter)
@@ -98,10 +110,13 @@ class Server:
             except ResponseError as error:
                 reraise_interruption(error)  # do not swallow what a signal handler has raised
                 reply = self._repair(connection, step, error, until)
-            acks = 0
-            wanted_acks = pool.options.replicas  # as of now: the deployment may change during a wait
-            if wanted_acks and type(step) is Call and step.replicas:
-                acks = self._wait_for_replicas(connection, step, until)
+            acks = wanted_acks = 0
+            eviction = self._survey.eviction
+            if type(step) is Call and (step.replicas or step.function in GRANTING):
+                if self._survey.is_due(step, reply):
+                    eviction = self._survey.repeat(connection, step.key, until)
+                if step.replicas and self.replicas.is_needed:
+                    acks, wanted_acks = self.replicas.wait(connection, step, until)
         except BaseException as error:
             is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
             if is_redis_failure and is_demoted(error):
@@ -114,7 +129,7 @@ class Server:
         pool.release(connection)
         self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted_acks)
+        return Answer(sent, reply, acks, received, wanted_acks, eviction)
 
     def _repair(self, connection: Connection, step: Call | Command, error: ResponseError, until: float) -> Any:  # noqa: ANN401 - any reply
         """Repeat a call that was refused for lack of functions or of memory, and return its reply.
@@ -128,26 +143,11 @@ class Server:
         if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
             step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
         elif isinstance(step, Call) and lacks_functions(error):
-            connection.exchange(("FUNCTION", "LOAD", "REPLACE", SOURCE), self.pool.timeout(until))
+            try:
+                connection.exchange(("FUNCTION", "LOAD", SOURCE), self.pool.timeout(until))
+            except ResponseError as refusal:
+                if not is_loaded_already(refusal):  # by another client
+                    raise
         else:
             raise error
         return connection.exchange(step.words, self.pool.timeout(until))
-
-    def _wait_for_replicas(self, connection: Connection, call: Call, until: float) -> int:
-        """Return the number of replicas that have acknowledged a call.
-
-        Behind Sentinels, too few raise `UnacknowledgedError`, so that the call is repeated: a master without replicas
-        may be about to be replaced. Elsewhere they do so only for a `CONFIGURED` call. A `REPORTED` one leaves the
-        decision to its flow, and a `BEHIND_SENTINELS` one returns 0 without waiting.
-        """
-        pool = self.pool
-        is_required = call.replicas == CONFIGURED or pool.sentinels
-        if not is_required and call.replicas != REPORTED:
-            return 0
-        wanted_acks = pool.options.replicas
-        # WAIT gets at most 80 % of the time left, in ms, so that its reply comes before the deadline.
-        wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
-        acks: int = connection.exchange(("WAIT", wanted_acks, wait_ms), pool.timeout(until))
-        if acks < wanted_acks and is_required:
-            raise UnacknowledgedError(f"{acks} of {wanted_acks} replicas acknowledged")
-        return acks

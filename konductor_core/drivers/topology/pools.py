@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import weakref
 from collections import deque
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 import redis
@@ -95,6 +96,8 @@ class PoolState(Generic[C]):
         """Grows when `leave` ends the present term. Connections of earlier terms are not reused."""
         self.latency = 0.0
         """Seconds that the last call took."""
+        self.surveyed_at = -inf
+        """When the server was last asked for its eviction policy and its replicas."""
         self.may_use_resp3 = True
         self.known = False
         """True once the server has accepted a connection of this process."""
@@ -180,7 +183,8 @@ class PoolState(Generic[C]):
                     connection.shut_down()
 
     def disconnect(self) -> None:
-        """Close all idle connections."""
+        """Close all idle connections. New ones may lead to another server, so that needs a new survey."""
+        self.surveyed_at = -inf
         while connection := self.borrow_idle():
             self.drop(connection)
 

@@ -11,7 +11,7 @@ from konductor_core.values.clock import boottime
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.drivers.options import Address, Options
+    from konductor_core.drivers.options import Address, Options, Target
 
 __all__ = ["SentinelList"]
 
@@ -19,6 +19,9 @@ FAILOVER_TIMEOUT: Final = 15.0
 """Seconds for which calls are retried while a failover may be in progress."""
 SENTINEL_TIMEOUT: Final = 2.0
 """Seconds after which the next Sentinel is asked."""
+MAX_PING_AGE_MS: Final = 2500
+"""A master whose last reply to a Sentinel is older is not healthy. Sentinels ping each second, but by default they
+call a master down only after 30 s."""
 _PROMOTED_STATES: Final = ("reconf_slaves", "update_config")
 """The states of a failover in which a replica is the master already, while SENTINEL MASTERS names the former one."""
 
@@ -51,6 +54,8 @@ class SentinelList:
         """The `config-epoch` of the last promotion that a Sentinel has shown."""
         self._promoted_until = 0.0
         """Until when to pass over Sentinels with an earlier epoch. Not for ever: new Sentinels begin at 0."""
+        self._no_replica_at: float | None = None
+        """When the last answer of a Sentinel came, if that knows no replica of the service. Otherwise None."""
 
     def close(self) -> None:
         """End the subscription for good."""
@@ -93,7 +98,27 @@ class SentinelList:
             [self.service] = services
         if self.service in services:
             self.failover_timeout = FAILOVER_TIMEOUT
+            # `num-slaves` also counts dead replicas, and after a failover the former master.
+            self._no_replica_at = None if int(services[self.service]["num-slaves"]) else boottime()
         return services.get(self.service)
+
+    def _confirms(self, reply: list[list[Any]], master: Target) -> bool:
+        """Return whether a reply to SENTINEL MASTERS names `master`, as healthy and in no failover.
+
+        A failover that has already promoted a replica counts only against the master that it has replaced. It goes on
+        until the other replicas follow the new master, which may take minutes.
+        """
+        service = self._service_in(reply)
+        if service is None:
+            return False
+        is_named = self._address(service["ip"], service["port"]) == master
+        if service.get("failover-state") in _PROMOTED_STATES:
+            return not is_named
+        return (
+            is_named
+            and service["flags"] == "master"  # others are `s_down`, `disconnected` and `failover_in_progress`
+            and int(service["last-ok-ping-reply"]) <= MAX_PING_AGE_MS
+        )
 
     def _note_promotion(self, reply: list[list[Any]]) -> bool:
         """Return whether a reply to SENTINEL MASTERS names a master that its Sentinel has replaced, and note that."""

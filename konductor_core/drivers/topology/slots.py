@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers.options import Address, Remap
 
-__all__ = ["NOT_SERVED", "SLOTS", "UNKNOWN_HOST", "SlotMap"]
+__all__ = ["NOT_SERVED", "SLOTS", "UNKNOWN_HOST", "SlotMap", "slot_row"]
 
 SLOTS: Final = Command(("CLUSTER", "SLOTS"))
 UNKNOWN_HOST: Final = ("", "?", None)
@@ -27,6 +27,12 @@ NOT_SERVED: Final = "CLUSTERDOWN Hash slot not served"
 """The error of servers and clients for a slot without a master."""
 
 S = TypeVar("S")
+
+
+def slot_row(rows: list[Any], key: str) -> list[Any] | None:
+    """Return the row of CLUSTER SLOTS that has a key: first slot, last slot, master, and the working replicas."""
+    slot = key_slot(key.encode())
+    return next((row for row in rows if int(row[0]) <= slot <= int(row[1])), None)
 
 
 class SlotMap(Generic[S]):
@@ -69,7 +75,19 @@ class SlotMap(Generic[S]):
 
     def masters(self) -> list[S]:
         """Return all servers that have slots."""
-        return [self.at(address) for address in dict.fromkeys(self._owners) if address]
+        return [self.at(address) for address in self.master_addresses()]
+
+    def master_addresses(self) -> list[Address]:
+        """Return the addresses of all servers that have slots."""
+        return [address for address in dict.fromkeys(self._owners) if address]
+
+    def owner_in(self, rows: list[Any], asked: Address, key: str) -> Address | None:
+        """Return the master that has a key, by a reply of CLUSTER SLOTS from the server at `asked`."""
+        row = slot_row(rows, key)
+        if row is None:
+            return None
+        host, port, *_ = row[2]
+        return self._reachable_address(host, port, asked)
 
     def lose(self, server: S) -> None:
         """Record that a server has failed: load a new map before the next call, and ask this server last."""

@@ -6,8 +6,8 @@ the roots. For example, `report` waits for a mutex whose holder `load` waits at 
 
     Wait(report) → Closed(mutex/db) → Wait(load) → Closed(barrier/extracted) → FailedWork(extract) → Root("failed")
 
-A wait that has timed out is followed like one that goes on, so a Job that has only waited is no root. A failure is
-`FailedWork` if an object reports it, and else a `FailedJob`.
+A failure is `FailedWork` if an object reports it, and else a `FailedJob`. `failure_tracing` finds what it needs.
+A wait that has timed out is followed like one that goes on, so a Job that has only waited is no root.
 
 A *hold* is a lock that belongs to a whole Job or pipeline run, whose Jobs are its *steps*. A *guest* namespace uses the
 locks of a *host*. A *latch* is an object that opens, such as a barrier, and a *participant* is a Job, index or pod that
@@ -24,21 +24,19 @@ the *outlook* `pending` if its object may yet meet it, and `absent` or `failed` 
 from __future__ import annotations
 
 from collections import defaultdict
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from konductor_core.conditions.wait_for import Unmet
-from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
-from konductor_core.explain.live.failed_jobs import FailedJob, awaited_job
+from konductor_core.explain.live.failed_jobs import FailedJob
 from konductor_core.explain.live.failure_nodes import (
     awaiting_retry,
-    failed_earlier_in_hold,
     failures_behind,
     failures_of_job,
     unreported_victims,
 )
+from konductor_core.explain.live.failure_tracing import FailureTracer
 from konductor_core.explain.live.nodes import Closed, FailedWork, Node, Root, RootType
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.past_failures import past_failures
@@ -110,7 +108,7 @@ class Blockers:
         self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
         """The obstacles by namespace and name, each with the namespace of the graph that lists it."""
         self._needs_cache: dict[Node, list[Node]] = {}
-        """What `_ends_behind` has found out about nodes, whether or not they are in the graph."""
+        """What nodes need, as far as the `FailureTracer` has asked, whether or not they are in the graph."""
         self._deadlocked: dict[Wait, Root] = {}
         self._without_room: dict[tuple[str, str], Root] = {}
         """The roots of holds whose next pod finds no node or quota, by namespace and name of the hold, Job or pod."""
@@ -241,7 +239,7 @@ class Blockers:
         if first_leases and (not waits or is_known_to_resolve):
             return self._root_at("held", objects[0], *first_leases)
         if not waits and not objects:  # Jobs have timed out in their waits for each other
-            return self._failure_root(next(node for node in nodes if isinstance(node, FailedJob | FailedWork)))
+            return self._tracer.failure_root(next(node for node in nodes if isinstance(node, FailedJob | FailedWork)))
         if not waits:
             return self._root_at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
         steps = []
@@ -258,9 +256,9 @@ class Blockers:
             case Wait():
                 return self._of_wait(node)
             case FailedWork():
-                return self._of_failed(node)
+                return self._tracer.of_failed_work(node)
             case FailedJob():
-                return self._of_failed_job(node)
+                return self._tracer.of_failed_job(node)
             case Closed() if is_superseded(self.status(node.ref)):
                 return [*self._of_superseded(node)] or [self._root_at("superseded", node)]
             case Closed():
@@ -270,6 +268,18 @@ class Blockers:
             case Obstacle():
                 return [self._obstacle_root(self._home, node)]
         return ()
+
+    def _cached_needs_of(self, node: Node) -> list[Node]:
+        if node not in self._needs_cache:
+            self._needs_cache[node] = [*self._needs_of(node)]
+        return self._needs_cache[node]
+
+    @property
+    def _tracer(self) -> FailureTracer:
+        """A new tracer. A stored one would make a reference cycle, so `koncli top` would free its snapshots late."""
+        return FailureTracer(
+            self.graphs, needs_of=self._cached_needs_of, of_unfinished_job=self._of_unfinished_job, root=self._root
+        )
 
     def _of_wait(self, wait: Wait) -> list[Node]:
         """Return what a wait needs: its deadlock, the cause of its unmet condition, or the objects that block it."""
@@ -290,7 +300,7 @@ class Blockers:
         is_defined = target in graph.statuses or (graph.is_unused_key(target) and condition.outlook == "pending")
         if is_defined and check.state in PENDING_STATES and graph.is_closed(target):
             return [Closed(target)]
-        if refused := graph.refused_for(target):  # a workload that the target needs cannot create its pods
+        if refused := graph.refused_for(target, condition):  # a workload that it needs cannot create its pods
             return [self._obstacle_root(graph.namespace, obstacle) for obstacle in refused]
         for work in condition.jobs or (target.name,):
             if target.kind == "Job" and condition.outlook == "failed":
@@ -305,7 +315,7 @@ class Blockers:
                 return blockers
         if condition.outlook == "pending" and (blockers := self._of_pods(graph, condition)):
             return blockers
-        name = f"{check.state} {condition.describe(graph.namespace)}"
+        name = f"{check.state} {condition.describe(graph.namespace)} {condition.run}"
         if condition.outlook == "failed":  # one cause, whether pods await the Job by its name or by its labels
             name = condition.subjects[0].relative_to(graph.namespace)
         return [self._root(_root_type(condition), graph.namespace, name, condition)]
@@ -336,147 +346,6 @@ class Blockers:
             return [self._obstacle_root(graph.namespace, obstacle)]
         name = f"{condition.check.namespace} {pod.name or condition.check.name}"
         return [self._root(_ROOT_TYPE_BY_POD_PROBLEM[pod.problem], graph.namespace, name, condition)]
-
-    def _of_failed(self, work: FailedWork) -> list[Node]:
-        """Return why a pod or Job has failed: an object that it waited for, an earlier failure, or else itself."""
-        ref, name, failure = work
-        graph = self.graphs[ref.namespace]
-        objects, jobs = self._awaited_by(work)
-        awaited = [target for target in objects if self._is_still_blocking(target)]
-        # The work was superseded, or ended because of superseded work. The Job that has won is not its cause.
-        if failure and not failure.needs_action:
-            latches = [latch for latch in awaited if latch != ref and is_superseded(self.status(latch))]
-            if latches and not failure.is_superseded:
-                return [Closed(latch) for latch in latches]
-            return [self._root("superseded", ref.namespace, failure.job or name, work)]
-
-        # What it has waited for is still closed, has failed, or waits itself.
-        if failure:
-            awaited = [target for target in awaited if not is_superseded(self.status(target))]
-            interrupted_hold = graph.interruption_of(failure)
-            if interrupted_hold and interrupted_hold.state != "waiting":
-                # The pod's hold had lost its lock, so the pod would have failed even if the lock had been free.
-                # Therefore drop the locks, and keep only latches as possible causes.
-                awaited = [target for target in awaited if Kind(target.kind).opens]
-        run = graph.origins.run_of(failure.pod if failure else name)
-        if blockers := self._of_ended_waits(graph, awaited, jobs, run):
-            return blockers
-
-        # An earlier step of its hold has failed, or else it is the root itself.
-        if failure is None:
-            return []
-        return [*failed_earlier_in_hold(graph, failure)] or [self._failure_root(work)]
-
-    def _of_failed_job(self, job: FailedJob) -> list[Node]:
-        """Return why a Job has failed that no object reports: what it has waited for, or else itself."""
-        graph = self.graphs[job.ref.namespace]
-        latches = [latch for latch in graph.failed_jobs.awaited_latches(job) if self._is_still_blocking(latch)]
-        jobs = graph.failed_jobs.awaited_jobs(job)
-        blockers = self._of_ended_waits(graph, latches, jobs, job.origin.run)
-        # Work that is merely in progress is no fault, and must not look like one because of an earlier timeout.
-        if blockers and (job.has_retries_left or any(map(_is_no_progress, self._ends_behind(blockers)))):
-            return blockers
-        return [self._failure_root(job)]
-
-    def _ends_behind(self, nodes: Iterable[Node]) -> Iterator[Node]:
-        """Yield the failures and roots that some nodes lead to, without adding anything to the graph."""
-        # Depth first and lazily, because callers stop at the first match, and a barrier may need thousands of nodes.
-        branches = [iter(nodes)]
-        seen = set()
-        while branches:
-            node = next(branches[-1], None)
-            if node is None:
-                branches.pop()
-            elif node not in seen:
-                seen.add(node)
-                if isinstance(node, Root) or self._is_failure(node):
-                    yield node
-                else:
-                    branches.append(iter(self._cached_needs_of(node)))
-
-    def _cached_needs_of(self, node: Node) -> list[Node]:
-        if node not in self._needs_cache:
-            self._needs_cache[node] = [*self._needs_of(node)]
-        return self._needs_cache[node]
-
-    def _is_failure(self, node: Node) -> bool:
-        """Return whether a node is work that has failed for good, or an object that has failed."""
-        if isinstance(node, Closed):
-            status = self.status(node.ref)
-            return status is not None and status.phase == "Failed"
-        return isinstance(node, FailedWork) or (isinstance(node, FailedJob) and not node.has_retries_left)
-
-    def _behind_timeout(self, closed: Closed, blockers: Iterable[Node]) -> list[Node]:
-        """Return those blockers of a latch that lead to a failure, if the latch has timed out waiting for them."""
-        status = self.status(closed.ref)
-        if not isinstance(status, BarrierStatus | GateStatus) or status.failed_ms != status.deadline_ms:
-            return []
-        return [
-            blocker
-            for blocker in blockers
-            if any(_is_other_failure(end, closed) for end in self._ends_behind([blocker]))
-        ]
-
-    def _of_ended_waits(self, graph: WaitGraph, closed: list[ObjectRef], jobs: list[str], run: str) -> list[Node]:
-        """Return what would still block a pod of a run that has given up waiting for some closed objects and Jobs."""
-        blockers: list[Node] = [Closed(ref) for ref in closed]
-        for name in jobs:
-            blockers += failures_of_job(graph, name, run) or self._of_unfinished_job(graph, name)
-        return blockers
-
-    def _failure_root(self, work: FailedWork | FailedJob) -> Root:
-        """Return the root for work that nothing else has made fail."""
-        if isinstance(work, FailedJob):
-            return self._root("retry" if work.has_retries_left else "failed", work.ref.namespace, work.ref.id, work)
-        ref, name, failure = work
-        if failure is None:
-            return self._root("failed", ref.namespace, name, work)
-        return self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)
-
-    def _awaited_by(self, work: FailedWork) -> tuple[list[ObjectRef], list[str]]:
-        """Return the objects and the Jobs in whose wait a pod or Job may have failed."""
-        graph = self.graphs[work.ref.namespace]
-        failure = work.failure
-        failed_object = graph.failed_waits.get(failure.pod if failure else work.name)
-        objects = [failed_object] if failed_object else []
-        if failure is None:
-            return objects, []
-
-        jobs = []
-        for text in failure.waited_for.split():
-            if name := awaited_job(text):
-                jobs.append(name)
-            with suppress(InvalidInput):
-                ref = self._resolve(text)
-                if ref.namespace in self.graphs:
-                    objects.append(ref)
-
-        # The report lacks the Job that a selector stood for, and the waits of a pod that is gone. Its origin has both.
-        has_own_failure = bool(failure.container) and not failure.waited_for
-        job = None if has_own_failure else graph.failed_jobs.get(failure.job)
-        if job and job.origin.created_ms <= failure.at_ms:  # else it is a later Job of that name
-            objects += graph.failed_jobs.awaited_latches(job)
-            jobs += graph.failed_jobs.awaited_jobs(job)
-        return objects, jobs
-
-    def _resolve(self, text: str) -> ObjectRef:
-        """Return the first existing object that a text may name, here or in a host, with or without its key.
-
-        If none exists, return the object without a key, as this namespace reads the text. Raises `InvalidInput`.
-        """
-        refs = [ObjectRef.parse(text, namespace) for namespace in self.graphs]
-        for ref in refs:
-            if ref.namespace in self.graphs and (defined := self.graphs[ref.namespace].defined(ref)):
-                return defined
-        return refs[0].parent
-
-    def _is_still_blocking(self, ref: ObjectRef) -> bool:
-        """Return whether an object explains a wait for it that has ended.
-
-        An unused key does not, unless work is due there: the key may have opened, and expired since.
-        """
-        graph = self.graphs[ref.namespace]
-        return bool(graph.work_due_at(ref)) if graph.is_unused_key(ref) else graph.is_closed(ref)
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
         """Yield what keeps an object from granting a permit, or from opening."""
@@ -623,7 +492,7 @@ class Blockers:
         if status.phase == "Failed" and not any(failure.needs_rerun for failure in failures(status)):
             missing = [who for who in status.missing if who.id not in failed_ids]
             held_up = self._of_work(status.namespace, *sorted(counted_as(closed.ref, missing)))
-            yield from self._behind_timeout(closed, held_up) or [self._root_at("stopped", closed)]
+            yield from self._tracer.behind_timeout(closed, held_up) or [self._root_at("stopped", closed)]
         graph = self.graphs[status.namespace]
         suspended_jobs = {job.name for job in graph.suspended_for(closed.ref)}
         for participant in at_work:
@@ -662,7 +531,7 @@ class Blockers:
         if failed_work := [*failures_behind(graph, gate)]:
             return failed_work
         blockers = (node for condition in unmet(gate) for node in self._of_gate_condition(closed, graph, condition))
-        return self._behind_timeout(closed, blockers)
+        return self._tracer.behind_timeout(closed, blockers)
 
     def _of_gate_condition(self, gate: Closed, graph: WaitGraph, condition: Check) -> list[Node]:
         """Return what keeps one condition of a gate from being met. `graph` is that of the gate's namespace."""
@@ -694,16 +563,6 @@ def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[
                 steps_to[other] = steps_to[node] + 1
                 todo.append(other)
     return steps_to
-
-
-def _is_no_progress(end: Node) -> bool:
-    """Return whether a search has ended at anything other than work that runs, or holds a lock."""
-    return not (isinstance(end, Root) and end.type in {"running", "held"})
-
-
-def _is_other_failure(end: Node, latch: Closed) -> bool:
-    """Return whether a search that began at a failed latch has ended at another failure."""
-    return end.type == "failed" if isinstance(end, Root) else end != latch
 
 
 def _namespace_and_name(namespace: str, name: str) -> tuple[str, str]:

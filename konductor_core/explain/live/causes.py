@@ -51,7 +51,6 @@ from konductor_core.values.durations import about
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.kube_objects import is_own_container
 from konductor_core.values.origins import Origin
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -71,7 +70,6 @@ _TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("st
 """The types of roots that need action, except for a pause with a time limit. `_cause` decides on `superseded`."""
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Victim(Model):
     """A Job, or a holder without one, that waits because of a cause, or has failed in that wait."""
@@ -91,7 +89,6 @@ class Victim(Model):
         return self.name + (f" ({', '.join(notes)})" if notes else "")
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cause(Model):
     """One root cause of waits. Remedies that only inspect come first, and those that override a guarantee last."""
@@ -383,7 +380,7 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
         case FailedWork():
             failures = [work.failure for work in evidence]
             hold = graph.superseded_record(failures[0].hold) or graph.interruption_of(failures[0])
-            return sentences.failed(failures, hold)
+            return sentences.failed(failures, hold, graph.origins.run_of(failures[0].pod))
         case FailedJob():
             return sentences.failed_job(graph, first)
         case SuspendedJob() | FinishedPod():

@@ -27,7 +27,6 @@ from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -50,7 +49,6 @@ MISSING_FOLLOWED: Final = 2
 """The missing arrivals of a barrier whose own waits are followed."""
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link(Model):
     """One sentence of the chain. A deeper link is the reason for the one before it."""
@@ -120,7 +118,7 @@ class Chain:
         """Describe an object, and follow what blocks its waiters."""
         self._add(0, "object", f"{ref.id}: {sentences.standing(self._graph, ref)}", object=ref.id)
         waits = self._graph.waiting_for(ref)
-        self._reasons(ref, 1)
+        self._reasons(ref, 1, self._graph.conditions_on(ref))
         for wait in waits[:WAITERS_SHOWN]:
             if self._first_visit(wait.holder):
                 self._wait(wait, 1, described=ref)
@@ -154,7 +152,7 @@ class Chain:
             if self._graph.is_capped(part):
                 self._holders_at_cap(part, depth + 1)
             else:
-                self._reasons(part.ref, depth + 1)
+                self._reasons(part.ref, depth + 1, [part.condition] if part.condition else [])
 
     def _waiter_ahead(self, wait: Wait, depth: int) -> None:
         """Name the waiter at the head of the queue, if it blocks this one."""
@@ -181,12 +179,12 @@ class Chain:
 
     # ----------------------------------------------------------------------- an object
 
-    def _reasons(self, ref: ObjectRef, depth: int) -> None:
-        """List what keeps an object from being free, or from opening."""
+    def _reasons(self, ref: ObjectRef, depth: int, conditions: Iterable[Unmet] = ()) -> None:
+        """List what keeps an object from being free, from opening, or from meeting some conditions of `wait-for`."""
         status = self._graph.statuses.get(ref)
-        condition = self._graph.condition_on(ref)
-        if condition and self._first_visit(ref):
-            self._behind_condition(ref, condition, depth)
+        for condition in conditions:
+            if status is None and self._first_visit((ref, condition)):
+                self._behind_condition(ref, condition, depth)
         self._work_due_at(ref, depth)
         if status is None or not self._first_visit(ref):
             return
@@ -213,7 +211,9 @@ class Chain:
 
     def _behind_condition(self, ref: ObjectRef, condition: Unmet, depth: int) -> None:
         """Follow the object of a `wait-for` to the refusals and the waits of its own pods."""
-        self.obstacles([obstacle.who for obstacle in self._graph.refused_for(ref)], depth)
+        if condition.outlook == "absent":  # a Job of that name, if there is one, belongs to another run
+            return
+        self.obstacles([obstacle.who for obstacle in self._graph.refused_for(ref, condition)], depth)
         if ref.kind in WORKLOADS:
             # The graph knows a Job or a pod by its bare name, and any other workload as `KIND/NAME`.
             workload = ref.name if ref.kind in {"Job", "Pod"} else ref.id

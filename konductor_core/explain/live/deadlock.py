@@ -33,7 +33,6 @@ from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.values.identity import Kind
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -68,7 +67,6 @@ How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
 wait group, is a Job that lacks the `quota` for its pods, or is a hold that lacks `room`."""
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Step:
     """One step of a deadlock."""
@@ -151,13 +149,14 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
         return []
     # Waiters of other namespaces, which have a `namespace`, do not use this one's quota.
     waiting_pods = {wait.pod for wait in graph.waits() if not wait.namespace}
-    first_wait_by_object = {wait.ref: wait for wait in reversed([*waits]) if wait.pod and not wait.namespace}
+    own_waits = [wait for wait in waits if wait.pod and not wait.namespace]
+    first_waits = {(wait.ref, wait.condition): wait for wait in reversed(own_waits)}
     deadlock_by_job: dict[str, Deadlock] = {}
-    for wait in first_wait_by_object.values():
+    for wait in first_waits.values():
         status = graph.statuses.get(wait.ref)
         gate_targets = [check.ref for check in unmet(status)] if isinstance(status, GateStatus) else []
         for ref in (wait.ref, *gate_targets):
-            for refusal in graph.refused_for(ref):
+            for refusal in graph.refused_for(ref, wait.condition if ref == wait.ref else None):
                 pods_using_quota = refusal.others
                 if refusal.is_quota and waiting_pods.issuperset(pods_using_quota):
                     step = Step(wait, refusal.who, "quota", ref, detail=refusal.text)

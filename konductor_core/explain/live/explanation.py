@@ -16,7 +16,6 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import NotFound, did_you_mean, quoted
 from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
@@ -45,7 +44,6 @@ from konductor_core.models import OnceStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
-from konductor_core.values.pickles import loads_earlier_pickles
 from konductor_core.values.results import FAILED
 
 if TYPE_CHECKING:
@@ -71,7 +69,6 @@ _SHORT_NAMES: Final = {
 }
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
     """The reasons of a wait."""
@@ -112,12 +109,6 @@ class Explanation:
     def deadlock_text(self) -> str:
         """The deadlock in a sentence; empty without one."""
         return "" if self.deadlock is None else deadlocked(self.deadlock, self.subject)
-
-    @property
-    def ring_text(self) -> str:
-        """The deprecated name of `deadlock_text`."""
-        warn_renamed("ring_text", "deadlock_text")
-        return self.deadlock_text
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli explain`."""
@@ -168,7 +159,7 @@ def _known_id(graph: WaitGraph, what: str, owners: set[str]) -> str:
     """Return `statefulset/db` for `sts/db` or `statefulsets.apps/db` if the graph knows that; else the same text."""
     spelled, _, name = what.partition("/")
     kind = spelled.lower().partition(".")[0]
-    known = {*owners, *graph.obstacles, *(ref.id for ref in graph.listeners if graph.condition_on(ref))}
+    known = {*owners, *graph.obstacles, *(ref.id for ref in graph.listeners if graph.conditions_on(ref))}
     candidates = (
         f"{candidate}/{name}" for candidate in (spelled, _SHORT_NAMES.get(kind, kind), kind.removesuffix("s"))
     )
@@ -227,7 +218,7 @@ def explain_idle(what: str, namespace: str, now_ms: int) -> Explanation:
 
 def _named_by_condition(graph: WaitGraph, what: str) -> ObjectRef | None:
     """Return the object of Kubernetes, such as `service/db`, if `wait-for` waits for it."""
-    return next((ref for ref in graph.listeners if ref.id == what and graph.condition_on(ref)), None)
+    return next((ref for ref in graph.listeners if ref.id == what and graph.conditions_on(ref)), None)
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:

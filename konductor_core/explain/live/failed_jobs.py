@@ -1,7 +1,7 @@
 """Answers "has this Job failed, and was it in a wait?", also for Jobs that no barrier or wait group counts.
 
 If `report` gave up waiting for `load`, it waits no more, so the wait graph lacks it. But the *origin* of its last pod,
-the controller's record of that pod, names the waits that it did not finish. `blockers` follows them like any other.
+the controller's record of that pod, names the waits that it did not finish. `failure_tracing` follows those waits.
 
 Origins miss two things: pods without Konductor's annotations, and whether a pod was deleted at its Job's deadline or by
 a user. koncli adds both from the cluster, if it may list the Jobs.
@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.pods.annotations import SUPERSEDED
-from konductor_core.values import legacy
+from konductor_core.values import pod_names
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
@@ -204,7 +204,7 @@ class FailedJobs:
         """Return the CronJob of a Job, or "" if it has none. For a Job that was not listed, its name must tell."""
         if name in self.listed:
             return self.listed[name].cron_job
-        cron_job = legacy.without_scheduled_time(name)
+        cron_job = pod_names.without_scheduled_time(name)
         return "" if cron_job == name else cron_job
 
     def _last_pod(self, name: str) -> JobPod:

@@ -12,8 +12,8 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.explain.live.deadlock import PENDING_STATES
 from konductor_core.explain.live.nodes import Closed, FailedWork
 from konductor_core.explain.live.statuses import failures, needs_repair, unmet
+from konductor_core.models.gate import observed_state
 from konductor_core.values.kube_objects import is_own_container
-from konductor_core.values.legacy import observed_state
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -73,7 +73,10 @@ def _has_outlived_its_key(graph: WaitGraph, job: FailedJob) -> bool:
     """Return whether a Job has failed at a key that is missing, and longer ago than an unused key is kept."""
     ended_ms = job.origin.ended_ms or job.origin.gone_ms
     for latch in graph.failed_jobs.awaited_latches(job):
-        if graph.is_unused_key(latch) and ended_ms + (graph.statuses[latch.parent].spec.key_ttl_ms or 0) < graph.now_ms:
+        if not graph.is_unused_key(latch):
+            continue
+        key_ttl_ms = graph.statuses[latch.parent].spec.effective_key_ttl_ms or 0
+        if ended_ms + key_ttl_ms < graph.now_ms:
             return True
     return False
 

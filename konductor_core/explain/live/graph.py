@@ -364,14 +364,16 @@ class WaitGraph:
     @property
     def absent(self) -> list[ObjectRef]:
         """Objects that are waited for but do not exist."""
-        return [ref for ref in self.awaited if ref not in self.statuses and not self.condition_on(ref)]
+        return [ref for ref in self.awaited if ref not in self.statuses and not self.conditions_on(ref)]
 
-    def condition_on(self, ref: ObjectRef) -> Unmet | None:
-        """Return the unmet condition on an object that has no status, and that only `wait-for` names, such as a Job."""
+    def conditions_on(self, ref: ObjectRef) -> list[Unmet]:
+        """Return the unmet conditions on an object that has no status, and that only `wait-for` names, such as a Job.
+
+        They differ between pods: in each run, one selector means other Jobs.
+        """
         waits = self.waiting_for(ref)
-        if ref in self.statuses or not waits or not all(wait.condition for wait in waits):
-            return None
-        return waits[0].condition
+        conditions = [wait.condition for wait in waits if wait.condition]
+        return [] if ref in self.statuses or len(conditions) < len(waits) else [*dict.fromkeys(conditions)]
 
     @property
     def failed(self) -> list[ObjectRef]:
@@ -486,11 +488,11 @@ class WaitGraph:
                     matches |= holders
         return matches
 
-    def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
-        """Return the obstacles of the workloads that an object needs in order to open or to be ready."""
+    def refused_for(self, ref: ObjectRef, condition: Unmet | None = None) -> list[Obstacle]:
+        """Return the obstacles of the workloads that an object needs to open, or to meet a pod's `condition`."""
         status = self.statuses.get(ref)
         needed_ids = {ref.id}
-        if condition := self.condition_on(ref):
+        if condition and status is None:
             if condition.outlook != "pending":  # the object is absent or has failed, so more pods would not help
                 return []
             needed_ids.update(f"job/{job}" for job in condition.jobs)

@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from konductor_core.errors import did_you_mean
 from konductor_core.explain.live.awaited_pods import WITH_PODS
 from konductor_core.explain.live.statuses import unmet
-from konductor_core.models.gate import GateStatus
-from konductor_core.values.legacy import ABSENT, observed_state
+from konductor_core.models.gate import ABSENT, GateStatus, observed_state
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.similar import is_other_version
 

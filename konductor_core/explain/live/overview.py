@@ -24,7 +24,6 @@ from konductor_core.models.base import Model, count, flag, internal, items, mome
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus
 from konductor_core.values.durations import about, rfc3339
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,7 +34,6 @@ if TYPE_CHECKING:
 __all__ = ["Overview", "Stuck", "overview", "overview_of"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stuck(Model):
     """One deadlock, or one object with its waiters."""
@@ -55,7 +53,6 @@ class Stuck(Model):
     """The guests that are part of a deadlock."""
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Overview:
     """The waits of a namespace."""
@@ -169,8 +166,8 @@ def _oldest_wait_ms(graph: WaitGraph, ref: ObjectRef) -> int:
 def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
     """Return whether a wait only ends if a user changes something."""
     match graph.statuses.get(ref):
-        case None if condition := graph.condition_on(ref):
-            return condition.outlook != "pending"
+        case None if conditions := graph.conditions_on(ref):
+            return any(condition.outlook != "pending" for condition in conditions)
         case None:  # the object, or its key, does not exist
             return True
         case PermitStatus() as status if is_paused(status):

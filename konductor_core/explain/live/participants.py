@@ -25,6 +25,8 @@ class Absent:
 
     def __init__(self, status: BarrierStatus, origins: Origins) -> None:
         self._origins = origins
+        self._ref = status.ref
+        self._is_key_a_run = bool(status.key) and any(origin.run == status.key for origin in origins.pods.values())
         self._arrived = counted_as(status.ref, status.arrivals)
         known = counted_as(status.ref, status.missing)
         # If the barrier cannot name all missing arrivals, others may be missing too. The empty set stands for that.
@@ -33,14 +35,19 @@ class Absent:
     def has(self, *names: str) -> bool:
         """Return whether the holder or pod with these names may be missing.
 
-        A pod of another namespace arrives in its own, so it counts only if the barrier names it as missing.
+        A pod of another namespace arrives in its own, and a pod of another run at that run's key. So those count only
+        if the barrier names them as missing.
         """
         known = self._origins.aliases(*names)
-        is_guest = any(guest for guest, _ in map(split_guest, names))
+        arrives_elsewhere = any(split_guest(name)[0] or self._is_of_other_run(name) for name in names)
         is_named_as_missing = not known.isdisjoint(self._missing)
-        if (is_guest or self._missing) and not is_named_as_missing:
+        if (arrives_elsewhere or self._missing) and not is_named_as_missing:
             return False
         return known.isdisjoint(self._arrived)
+
+    def _is_of_other_run(self, name: str) -> bool:
+        origin = self._origins.of(name)
+        return self._is_key_a_run and origin.run not in {"", self._ref.key} and self._ref.id not in origin.arrives_at
 
 
 def counted_as(ref: ObjectRef, participants: Iterable[Named]) -> set[str]:

@@ -21,7 +21,7 @@ from konductor_core.explain.live.waits import is_bound
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
-from konductor_core.models.failures import Failure
+from konductor_core.models.failures import Failure, blames
 from konductor_core.models.gate import AMOUNTS, GateStatus
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.pauses import describe_slots
@@ -30,7 +30,6 @@ from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import blames
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
@@ -312,6 +311,8 @@ def _free_again(graph: WaitGraph, gone: Vanished) -> str:
 def _without_ttl(held: Held) -> str:
     """Describe what ends a lease that does not expire."""
     lease = held.lease
+    if is_bound(held) and lease.ttl_ms and not lease.members:  # the controller has bound it for want of a renewal
+        return "its sidecar has stopped renewing, so the lease lasts until Kubernetes reports that its pod has ended"
     if is_bound(held):
         return "the lease lasts until Kubernetes reports that its pod has ended"
     if held.is_of_unknown_pod:
@@ -365,7 +366,7 @@ def without_room(shortage: Shortage) -> str:
     return f"pod {shortage.name} cannot be scheduled{why}"
 
 
-def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str:
+def failed(failures: Sequence[Failure], interruption: Hold | None = None, run: str = "") -> str:
     """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`.
 
     `interruption` is the record of its hold, if that has lost a lock, was superseded, or another holder has had
@@ -375,7 +376,7 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
     indexes = sorted(
         {failure.shown.removeprefix(f"{first.job}-") for failure in failures if failure.shown != first.job}
     )
-    who = f"Job {first.job}" if first.job else f"Pod {first.shown}"
+    who = (f"Job {first.job}" if first.job else f"Pod {first.shown}") + _of_run(run)
     if first.job and indexes and all(map(str.isdecimal, indexes)):
         noun = "indexes" if len(indexes) > 1 else "index"
         who += f", {noun} {named(sorted(indexes, key=int))},"
@@ -396,7 +397,7 @@ def failed_job(graph: WaitGraph, job: FailedJob) -> str:
     Unless the cluster shows that the Job has failed, the sentence blames only a pod: the Job may have retries left.
     """
     listed = graph.failed_jobs.listed.get(job.name)
-    who = f"job/{job.name}" if listed else f"the last pod of job/{job.name}"
+    who = (f"job/{job.name}" if listed else f"the last pod of job/{job.name}") + _of_run(job.origin.run)
     if job.expired_waits:
         subjects = []
         for wait in job.expired_waits:
@@ -413,6 +414,10 @@ def failed_job(graph: WaitGraph, job: FailedJob) -> str:
     if first_pod and first_pod.name != job.pod:
         return f"{who} has {job.origin.result.state}, after pod {first_pod.name} had {first_pod.origin.result}"
     return f"{who} has {job.origin.result}"
+
+
+def _of_run(run: str) -> str:
+    return f" (run {run})" if run else ""
 
 
 def superseded(objects: Sequence[str]) -> str:
@@ -447,7 +452,8 @@ def not_met(condition: Unmet) -> str:
         return f"is {state}" if exists_in_another_run else state
     if check.value and not is_selector(check.name):
         return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({state})"
-    return f"is not {check.state} ({state})"
+    run = f"run {condition.run}: " if condition.run else ""
+    return f"is not {check.state} ({run}{state})"
 
 
 def not_waiting(name: str) -> str:
@@ -483,8 +489,8 @@ def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: b
 def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911, PLR0912 - a table
     """Return an object's state without a subject, such as `is locked`; or "" if `_progress` describes it."""
     match status := graph.statuses.get(ref):
-        case None if condition := graph.condition_on(ref):
-            return not_met(condition)
+        case None if conditions := graph.conditions_on(ref):
+            return named([*dict.fromkeys(map(not_met, conditions))])
         case None if not graph.is_unused_key(ref):
             return "does not exist yet"
         case BarrierStatus() | WaitGroupStatus() | GateStatus() if is_superseded(status):

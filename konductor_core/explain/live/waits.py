@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from konductor_core.conditions.wait_for import Unmet
@@ -28,7 +27,6 @@ CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Held:
     """One lease of one object."""
@@ -87,7 +85,6 @@ class Vanished:
     gone_ms: int
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Wait:
     """One wait for one object."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.live.sentences import standing
+from konductor_core.explain.live.sentences import reason, standing
 from konductor_core.values.durations import about
 from konductor_core.values.selectors import is_selector
 
@@ -63,7 +63,8 @@ def activity_text(graph: WaitGraph, each: Activity) -> str:
     duration = about(end_ms - each.start_ms)
     match each.kind:
         case "waited" if is_ongoing:
-            return f"has waited {duration} for {name}: {standing(graph, each.ref)}"
+            own = [wait for wait in graph.waits_of_pod(each.actor) if wait.condition and wait.ref == each.ref]
+            return f"has waited {duration} for {name}: {reason(graph, own[0]) if own else standing(graph, each.ref)}"
         case "waited":
             return f"waited {duration} for {name}{_ending(each)}"
         case "held" if is_ongoing:

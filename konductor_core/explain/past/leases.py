@@ -137,7 +137,7 @@ class LeaseLog:
     def _grant(self, event: Event, holder: str) -> PastLease:
         """Begin a lease with its `granted` event, and return it."""
         lease = PastLease(holder, event.key or "", event.at_ms, event.token, event.at_ms, slots=event.slots)
-        # Older versions of Konductor do not record `waited_ms` with a grant. The wait then counts from `queued`.
+        # Up to stored format 4, the event of a grant has no `waited_ms`. The wait then counts from `queued`.
         queued_ms = self._queued.pop(holder, event.at_ms)
         lease.waited_ms = event.at_ms - queued_ms if event.waited_ms is None else event.waited_ms
         lease.sizes.append((event.at_ms, event.permits or 1))

@@ -1,12 +1,14 @@
 """The flows of *bound* leases, which no timer ends, so that nothing has to renew them.
 
 The controller releases such a lease when its pod ends. A pod without a sidecar has bound leases. A sidecar also binds
-those of a terminating pod in which an init container may still run.
+those of a terminating pod in which an init container may still run, and the controller those that a sidecar has failed
+to renew. koncli binds those that it acquires in a pod.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from math import inf
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.leases import RETRY
@@ -16,7 +18,6 @@ from konductor_core.pods.grants import BoundLease
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.members import member_name
-from konductor_core.values.results import SUCCEEDED
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -24,21 +25,28 @@ if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.process import Owner
 
-__all__ = ["SHORTEST_GRACE", "bind", "bind_patiently", "release_when_ready"]
+__all__ = ["SHORTEST_GRACE", "Retention", "bind", "bind_patiently", "release_early", "retain"]
 
 SHORTEST_GRACE: Final = 15_000
 """The least time in ms for which a bound lease outlasts a pod that has vanished without its kubelet's report."""
 
 
 def bind(
-    objects: Sequence[ObjectKeys], holder: str, pod: Owner, grace_ms: int, request: str = ""
+    objects: Sequence[ObjectKeys],
+    holder: str,
+    pod: Owner,
+    grace_ms: int,
+    request: str = "",
+    *,
+    member: str | None = None,
 ) -> Flow[list[BoundLease]]:
     """Bind a pod's leases of these objects to the pod, and return them. Return none unless the pod has them all.
 
-    `grace_ms` is the pod's termination grace period. Repeating the flow does no harm. Raises `Unavailable`, also if too
-    few replicas have acknowledged the call.
+    `grace_ms` is the pod's termination grace period. `member` names who has acquired the leases: by default the pod,
+    or else one of its scripts. Repeating the flow does no harm. Raises `Unavailable`, also if too few replicas have
+    acknowledged the call.
     """
-    terms = (holder, member_name(pod, ""), request, max(grace_ms, SHORTEST_GRACE), pod.installation)
+    terms = (holder, member or member_name(pod, ""), request, max(grace_ms, SHORTEST_GRACE), pod.installation)
     answer = yield Call(FUNCTIONS["permit_bind"], objects[0].meta, (*terms, *(keys.id for keys in objects)), CONFIGURED)
     if answer.reply[0] != Code.RENEWED:
         return []
@@ -58,13 +66,34 @@ def bind_patiently(keys: ObjectKeys, holder: str, pod: Owner, grace_ms: int) -> 
         yield Sleep(RETRY)
 
 
-def release_when_ready(keys: ObjectKeys, holder: str, token: int, pod: Owner) -> Flow[bool]:
-    """Release the lease with this token for a pod that has become ready. Return False if the lease has ended already.
+class Retention(NamedTuple):
+    """The result of `retain`."""
 
-    A program of the pod that has joined the lease keeps it.
+    next_check_s: float
+    """Seconds until a lease may have to be bound. Infinite if none can expire, or all may."""
+    lacks_object: bool
+    """True if one of the objects does not exist."""
+
+
+def retain(
+    objects: Sequence[ObjectKeys], holders: Sequence[str], pod: Owner, grace_ms: int, *, may_bind: bool
+) -> Flow[Retention]:
+    """Keep the leases that a running pod has of these objects, under any of the names in `holders`.
+
+    With `may_bind`, a lease that has only a third of its TTL left is bound to the pod, until its next renewal. The
+    leases of a deleted resource stay for another minute. Raises `Unavailable`.
+    """
+    terms = (member_name(pod, ""), max(grace_ms, SHORTEST_GRACE), pod.installation, int(may_bind), "\n".join(holders))
+    answer = yield Call(FUNCTIONS["permit_retain"], objects[0].meta, (*terms, *(keys.id for keys in objects)))
+    code, next_check_ms = answer.reply
+    return Retention(inf if next_check_ms < 0 else next_check_ms / 1000, lacks_object=code == Code.ABSENT)
+
+
+def release_early(keys: ObjectKeys, holder: str, token: int, pod: Owner, *, reason: str, result: str) -> Flow[bool]:
+    """Release the lease with this token for a pod that no longer needs it. Return False if the lease has ended already.
+
+    `reason` and `result` go into the history. A program of the pod that has joined the lease keeps it.
     """
     # The history keeps the result itself, because the next pod of a StatefulSet replaces this pod's origin.
-    answer = yield release_call(
-        keys, holder, token, detail="its pod is ready", member=member_name(pod, ""), result=SUCCEEDED
-    )
+    answer = yield release_call(keys, holder, token, detail=reason, member=member_name(pod, ""), result=result)
     return bool(answer.reply[0] == Code.RELEASED)

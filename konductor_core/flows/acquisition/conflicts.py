@@ -11,7 +11,7 @@ from konductor_core.values.durations import HEARTBEAT
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.permits import LeaseState
 
-__all__ = ["Newest", "await_winner"]
+__all__ = ["Newest", "await_winner", "deferred_stop"]
 
 LOOK: Final = 1.0
 """Seconds between two reads of a mutex with `Replace`. Any other mutex is read rarely, in case its spec changes."""
@@ -35,6 +35,14 @@ class Newest(NamedTuple):
         """Return the request in the field `latest`; an empty one for any other text."""
         time, *rest = (text or "").split(" ", 3)
         return cls(int(time), *rest) if len(rest) == 3 and time.isdecimal() and len(time) < 15 else cls()
+
+
+def deferred_stop(token: int) -> str:
+    """Return the value of a mutex's field `latest` for an outdated lease that is not asked to stop yet.
+
+    The stored format has no flag for that, so a leading zero marks the lease's token.
+    """
+    return f"0{token}"
 
 
 def await_winner(lease: LeaseState) -> Flow[str]:

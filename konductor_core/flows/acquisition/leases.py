@@ -37,6 +37,7 @@ __all__ = [
     "prolong",
     "reason_of_loss",
     "report_lost",
+    "try_timeout",
 ]
 
 LOST: Final = FUNCTIONS["permit_lost"]
@@ -100,7 +101,7 @@ def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None)
     return renewed
 
 
-def _try_timeout(ttl_ms: int) -> float:
+def try_timeout(ttl_ms: int) -> float:
     """Return the seconds that one renewal may take: a third of the TTL, so that there is time for another."""
     # `/ 3000` takes a third, and turns ms into seconds. A TTL of 0 means that the lease has no end.
     return max(SHORTEST_TRY, min(ttl_ms / 3000 if ttl_ms else math.inf, LONGEST_TRY))
@@ -136,7 +137,7 @@ def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False
             return expiry_reason(lease)
         try:
             renewed = yield from _renewal(
-                lease, now, SHORTEST_TRY if confirmation else _try_timeout(lease.ttl_ms), confirmation
+                lease, now, SHORTEST_TRY if confirmation else try_timeout(lease.ttl_ms), confirmation
             )
         except LeaseLost:
             return ENDED

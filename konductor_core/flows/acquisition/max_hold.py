@@ -15,11 +15,17 @@ from konductor_core.values.durations import HEARTBEAT, SECOND
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.permits import LeaseState
 
-__all__ = ["await_overdue"]
+__all__ = ["await_overdue", "renewable_for"]
 
 TIME_LEFT: Final = FUNCTIONS["permit_time_left"]
 RETRY: Final = 1.0
 """Seconds between two checks while Redis is down."""
+
+
+def renewable_for(lease: LeaseState) -> Flow[int | None]:
+    """Return for how many more ms Redis renews a lease, or None if it has no `maxHold`. Raises `Unavailable`."""
+    *_, renewable_ms = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply
+    return None if renewable_ms < 0 else int(renewable_ms)
 
 
 def await_overdue(lease: LeaseState) -> Flow[int]:
@@ -31,7 +37,7 @@ def await_overdue(lease: LeaseState) -> Flow[int]:
     # `Sleep` returns True if the flow was told to stop. `lease.reason` is set once the lease counts as lost.
     while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:
-            _, left_ms, limit_ms = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply
+            _, left_ms, limit_ms, _ = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply
         except KonductorError as error:
             if not (isinstance(error, Unavailable) and error.is_transient):
                 break

@@ -19,6 +19,8 @@ from konductor_core.values.process import Owner
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from konductor_core.flows.protocol.steps import Answer, Eviction
+
 __all__ = ["ParkedState", "ask", "cancel", "heartbeat", "pod_of", "request_for"]
 
 PREFIX: Final = "pod/"
@@ -41,6 +43,8 @@ class ParkedState(NamedTuple):
     """For how long the request has had that state."""
     look_ms: int
     """The time until the next heartbeat is due. Negative if only the regular one is."""
+    eviction: Eviction | None = None
+    """Set if Redis has evicted keys. It may then have forgotten a holder, so a new grant must be given back."""
 
 
 def request_for(*asked: Any, pod: str, uid: str, installation: str = "", **terms: Any) -> AcquireRequest:  # noqa: ANN401
@@ -58,8 +62,8 @@ def pod_of(request: str) -> str:
     return request.removeprefix(PREFIX) if request.startswith(PREFIX) else ""
 
 
-def ask(request: AcquireRequest) -> Flow[str]:
-    """Send a request, and return the code of the reply. Repeating that does no harm.
+def ask(request: AcquireRequest) -> Flow[tuple[str, Eviction | None]]:
+    """Send a request, and return the code of the reply, and `ParkedState.eviction`. Repeating that does no harm.
 
     The code is `granted` only if the holder has everything already. Otherwise the next heartbeat tells of the grant.
     Raises the error for a refusal, and `Unavailable`.
@@ -68,7 +72,7 @@ def ask(request: AcquireRequest) -> Flow[str]:
     code = str(answer.reply[0])
     if code != Code.GRANTED and code not in PATIENT:
         raise refusal(request, AcquireReply.parse(answer.reply))
-    return code
+    return code, _past_eviction(answer)
 
 
 def cancel(request: AcquireRequest, reason: str) -> Flow[None]:
@@ -79,5 +83,11 @@ def cancel(request: AcquireRequest, reason: str) -> Flow[None]:
 def heartbeat(namespace: str, requests: Sequence[str]) -> Flow[list[ParkedState]]:
     """Keep the places and grants of these requests, and return the state of each. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["permit_heartbeat"], layout.dirty(namespace), tuple(requests))
-    rows = answer.reply[2:]  # for each request, the three fields of a `ParkedState`
-    return [ParkedState(str(rows[i]), int(rows[i + 1]), int(rows[i + 2])) for i in range(0, len(rows), 3)]
+    rows = answer.reply[2:]  # for each request, the first three fields of a `ParkedState`
+    eviction = _past_eviction(answer)
+    return [ParkedState(str(rows[i]), int(rows[i + 1]), int(rows[i + 2]), eviction) for i in range(0, len(rows), 3)]
+
+
+def _past_eviction(answer: Answer) -> Eviction | None:
+    """Return how the server evicts keys if it has done so, else None."""
+    return answer.eviction if answer.eviction and answer.eviction.evicted_keys else None

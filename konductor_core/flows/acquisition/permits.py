@@ -29,7 +29,7 @@ from konductor_core.errors import (
     NotHolder,
     Unavailable,
 )
-from konductor_core.flows.acquisition.refusals import exceeded, refusal
+from konductor_core.flows.acquisition.refusals import evicted, exceeded, refusal, refuse_second_script
 from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 from konductor_core.flows.protocol.named_fields import to_record
 from konductor_core.flows.protocol.objects import absent
@@ -237,8 +237,13 @@ def _send(
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
     """Send the request again after the reply `held`, and name the other clients of its holder that have ended."""
     # `held` means that other clients hold the lease under the same name. `succeed` makes this one their successor.
-    request.succeed(AcquireReply.parse(answer.reply).clients)
-    return cast("Answer", (yield request.call(mode, seconds, Lane.ORDINARY)))
+    # A script gets that reply again if a further script has come meanwhile.
+    while answer.reply[0] == Code.HELD:
+        clients = AcquireReply.parse(answer.reply).clients
+        refuse_second_script(request, clients)
+        request.succeed(clients)
+        answer = yield request.call(mode, seconds, Lane.ORDINARY)
+    return answer
 
 
 def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | AcquireReply:
@@ -257,11 +262,18 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
         return AcquireReply(Code.GRANTED, -1)  # a grant without leases: `_queue` has the request sent again at once
-    return AcquireReply.parse(answer.reply, answer.sent)
+    reply = AcquireReply.parse(answer.reply, answer.sent)
+    # Only after an acquire does the driver read the count of evicted keys, so a renewal must not confirm the grant.
+    return reply._replace(must_ask=1) if answer.eviction else reply
 
 
 def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
-    """Return the leases in a grant. Raises `Unavailable` if too few replicas have it; the `Undo` cancels it."""
+    """Return the leases in a grant.
+
+    Raises `Unavailable` if too few replicas have the grant, or Redis has evicted keys. The `Undo` then cancels it.
+    """
+    if answer.eviction and answer.eviction.evicted_keys and not request.is_election:
+        raise evicted(request.what, answer.eviction)
     if answer.acks < answer.replicas:
         raise Unavailable(
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
@@ -328,7 +340,7 @@ def _claim(request: AcquireRequest, asked: AcquireReply, message: str, now: floa
         or asked.must_ask
         or not all(number.isdecimal() and len(number) <= LONGEST_NUMBER for number in (*numbers, asked.now_ms))
     ):
-        return None  # also for the message of an earlier release, which has only the token
+        return None
     granted_ms, token, ttl_ms = map(int, numbers)
     earliest_grant = asked.sent + (granted_ms - int(asked.now_ms)) / 1000
     claim_left = min(now, earliest_grant) + CLAIM - now

@@ -17,9 +17,11 @@ from konductor_core.errors import (
     KonductorError,
     LeaseLost,
     Superseded,
+    Unavailable,
     WouldBlock,
 )
 from konductor_core.flows.protocol.objects import absent
+from konductor_core.settings.sharing import ScriptPolicy
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.guests import guest_of, not_shared
@@ -29,8 +31,19 @@ from konductor_core.values.members import MEMBERS_LIMIT
 
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
+    from konductor_core.flows.protocol.steps import Eviction
 
-__all__ = ["exceeded", "refusal", "superseded"]
+__all__ = ["evicted", "exceeded", "refusal", "refuse_second_script", "superseded"]
+
+
+def evicted(what: str, eviction: Eviction) -> Unavailable:
+    """Return the error for a grant of `what` that was given back, because the server has evicted keys."""
+    return Unavailable(
+        f"{what} is not granted: Redis has evicted keys (maxmemory-policy {eviction.policy}), "
+        "and may have forgotten a holder",
+        hint="set maxmemory-policy to noeviction once forgotten holders have stopped, and free some memory; "
+        "to accept the risk of two holders, set KONDUCTOR_ALLOW_EVICTION=true",
+    )
 
 
 def refusal(request: AcquireRequest, reply: AcquireReply) -> KonductorError:
@@ -163,6 +176,23 @@ def _cannot_join(request: AcquireRequest, reply: AcquireReply) -> KonductorError
         f"{name} was lost by the hold {holder}: its lease has expired or was released, or the object was reset",
         hint=f"start the hold again with {rerun}",
     )
+
+
+def refuse_second_script(request: AcquireRequest, clients: str) -> None:
+    """Raise `Denied` for the request of a script if one of its holder's other scripts, one on each line, may work."""
+    if not isinstance(request.sharing, ScriptPolicy):
+        return
+    target = request.objects[0]
+    program = "koncli once run" if target.kind is Kind.ONCE else "koncli exec"
+    renew = "koncli renew" if len(request.objects) > 1 else f"koncli {target.kind.key} renew"
+    for client in clients.split("\n"):
+        if rival := request.sharing.describe_rival(client):
+            raise Denied(
+                f"{request.holder} already holds {request.what}, acquired by {rival}: "
+                "a second task would work under the same lease",
+                hint=f"to let tasks take turns, run each with {program}; to go on under that lease, "
+                f"do not acquire again, and check or extend it with {renew}",
+            )
 
 
 def exceeded(what: str, holder: str, limit_ms: int) -> LeaseLost:

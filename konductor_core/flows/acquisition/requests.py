@@ -13,7 +13,7 @@ from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JobStamp, PodRole, Sharing, member_name
+from konductor_core.values.members import REPEATING_SCRIPT, JobStamp, PodRole, Sharing, member_name
 from konductor_core.values.process import Owner, new_request_id
 
 if TYPE_CHECKING:
@@ -55,6 +55,7 @@ class AcquireRequest:
         "client",
         "head",
         "holder",
+        "is_election",
         "is_waiting",
         "job",
         "key",
@@ -87,7 +88,8 @@ class AcquireRequest:
         self.holder, self.job = holder, job
         # The caller sets `claims` if it may begin with an unconfirmed grant, because a thread or task will confirm it.
         # `is_waiting` becomes true once Redis has queued the request.
-        self.claims = self.is_waiting = False
+        # `is_election` is for the controller's leader, whose grant counts even if Redis has evicted keys.
+        self.claims = self.is_waiting = self.is_election = False
         self.member = member_name(owner, client)
         self.request = request or new_request_id()
         self.began, self.client, self.sharing = began, client, sharing
@@ -145,7 +147,8 @@ class AcquireRequest:
 
     def cancel(self, reason: str) -> Call:
         """Return the call that leaves every queue and releases what was granted."""
-        member = ("member", self.member) if self.client else ()
+        is_own_member = self.client and not self.client.startswith(REPEATING_SCRIPT)  # no earlier acquire relies on it
+        member = ("member", self.member) if is_own_member else ()
         return Call(
             CANCEL, self.key, (*self.head, reason, *self._others, *member), seconds=CLEANUP_TIMEOUT, lane=Lane.LEAVING
         )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from konductor_core.errors import Unreadable
+from konductor_core.errors import Unavailable, Unreadable
 from konductor_core.flows.protocol.objects import list_objects
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
@@ -15,13 +15,31 @@ from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import INHERITED_OWNER, InstallationMarker
 
-__all__ = ["claim", "inherit_objects", "read_mark", "write_mark"]
+__all__ = ["claim", "inherit_objects", "read_mark", "read_mark_if_allowed", "serves", "write_mark"]
 
 
 def read_mark() -> Flow[InstallationMarker | None]:
-    """Return the marker, or None if Redis is new, has lost its data, or has only met earlier releases."""
+    """Return the marker, or None if Redis is new, has lost its data, or has a stored format before 5, without one."""
     text = yield Command(("GET", layout.INSTALLATION))
     return InstallationMarker.parse(text) if text else None
+
+
+def read_mark_if_allowed() -> Flow[InstallationMarker | None]:
+    """Return the marker, or None if Redis has none or this user may not read it."""
+    try:
+        return (yield from read_mark())
+    except Unavailable as error:
+        if error.is_transient or not error.answered:
+            raise
+        return None
+
+
+def serves(installation: str, namespace: str) -> Flow[bool]:
+    """Return whether Redis belongs to an installation, and that installation's controller manages the namespace."""
+    marker = yield from read_mark_if_allowed()
+    if marker is None or marker.refusal(installation):
+        return False
+    return bool((yield Command(("GET", layout.marker(namespace)))))
 
 
 def claim(installation: str) -> Flow[InstallationMarker | None]:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from secrets import token_hex
+from typing import TYPE_CHECKING, Final
 
-from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
-from konductor_core.values.durations import WAITER_TTL
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values.durations import HOUR, WAITER_TTL
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "are_marked",
+    "begin_restore",
     "has_awaited",
     "is_marked",
     "list_namespace",
@@ -24,6 +27,9 @@ __all__ = [
     "users",
     "write",
 ]
+
+LONGEST_RESTORE_MS: Final = HOUR
+"""The TTL of the token of a restore. A restore that takes longer begins again."""
 
 
 def write(system: str) -> Flow[None]:
@@ -50,13 +56,24 @@ def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
     return bool((yield Command(("EXISTS", *map(layout.awaited, namespaces)))))
 
 
-def mark(system: str, namespace: str) -> Flow[None]:
+def begin_restore(namespace: str) -> Flow[str]:
+    """Write a token that a further loss of data would erase, and return it for `mark`."""
+    token = token_hex(8)
+    yield Command(("SET", layout.restoring(namespace, token), "1", "PX", LONGEST_RESTORE_MS))
+    return token
+
+
+def mark(system: str, namespace: str, token: str = "") -> Flow[None]:
     """Set a namespace's marker. If it is missing later, Redis has lost data.
 
-    `system` is the controller's own namespace, which keeps the list of all marked namespaces.
+    `system` is the controller's own namespace, which keeps the list of all marked namespaces. With a `token` from
+    `begin_restore`, the marker is set only if Redis still has that token.
     """
     yield from list_namespace(system, namespace)
-    yield Command(("SET", layout.marker(namespace), "1"))
+    if token:
+        yield Call(FUNCTIONS["marker_set"], layout.marker(namespace), (token,))
+    else:
+        yield Command(("SET", layout.marker(namespace), "1"))
 
 
 def list_namespace(system: str, namespace: str) -> Flow[None]:

@@ -165,24 +165,12 @@ def arrive_once(
     name: str = "",
     *,
     exist_ms: int = 0,
-    renames: bool = False,
 ) -> Flow[Arrived | Counted]:
     """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
     Calls for the same event have the same `request`. A failed object keeps the arrival for its reopening. Raises
     `NotFound`, `BelowZero`, `Unavailable`.
-
-    With `renames`, an arrival that a barrier has under its uid gets the ID of its work, which older clients compare.
     """
     if keys.kind is Kind.WAITGROUP:
         return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
-    return (
-        yield from barriers.arrive(
-            keys,
-            arrival,
-            exist_ms,
-            name=name,
-            request=request,
-            ended="rename" if renames else "keep",
-        )
-    )
+    return (yield from barriers.arrive(keys, arrival, exist_ms, name=name, request=request, has_ended=True))

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.errors import Unavailable
-from konductor_core.flows.maintenance.installation import read_mark
+from konductor_core.flows.maintenance.installation import read_mark_if_allowed
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import DAY
@@ -39,12 +38,7 @@ def unknown_among(namespace: str, uids: Collection[str]) -> Flow[frozenset[str]]
 
     The result is empty if Redis has no marker, or if this user may not read it.
     """
-    try:
-        marker = (yield from read_mark()) if uids else None
-    except Unavailable as error:
-        if error.is_transient or not error.answered:
-            raise
-        marker = None
+    marker = (yield from read_mark_if_allowed()) if uids else None
     if marker is None:
         return frozenset()
     unknown = set()

@@ -6,11 +6,16 @@ grace period: see `lua/lib/grace.lua`.
 
 from __future__ import annotations
 
+from typing import Final
+
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 
-__all__ = ["note", "stop"]
+__all__ = ["INTERVAL_S", "note", "stop"]
+
+INTERVAL_S: Final = 1.5
+"""Seconds between two pulses. The functions take 5 s without one for an outage."""
 
 
 def note(namespace: str, moving_ms: int = 0) -> Flow[int]:

@@ -1,13 +1,15 @@
 """Restore objects that Redis has lost from their last known state.
 
 A keyed object has an independent copy for each *key*, such as tonight's date. An *epoch* identifies one life of an
-object, from its creation or reset to the next.
+object, from its creation or reset to the next. A *placeholder* is a lease that keeps the permits of a running pod whose
+own lease could not be restored.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.flows.acquisition.permits import release_call
 from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.flows.protocol.objects import call
 from konductor_core.models.storing import Record, compact, encode_spec
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Spec
     from konductor_core.storage.keys import ObjectKeys
 
-__all__ = ["RecoveredState", "restore"]
+__all__ = ["RecoveredState", "add_placeholders", "release_placeholder", "restore"]
 
 
 class RecoveredState(NamedTuple):
@@ -46,3 +48,15 @@ def restore(
     records = to_words(encode_spec(spec.of_key(keys.key)), state=[state.fields], **state.lists)
     answer = yield from call(keys, "import", owner, compact(dict(labels)), within, state.delay_ms, *records)
     return bool(answer.reply[0] == Code.RESTORED)
+
+
+def add_placeholders(keys: ObjectKeys, placeholders: list[Record]) -> Flow[int]:
+    """Add those placeholders to an object or its keys whose pods have no lease there. Return their number."""
+    answer = yield from call(keys, "placehold", *to_words({}, placeholders=placeholders))
+    return int(answer.reply[2])
+
+
+def release_placeholder(keys: ObjectKeys, holder: str, token: int) -> Flow[bool]:
+    """Release the placeholder of a pod that goes on without the lock. Return False if it has ended already."""
+    answer = yield release_call(keys, holder, token, detail="its pod no longer works under it")
+    return bool(answer.reply[0] == Code.RELEASED)

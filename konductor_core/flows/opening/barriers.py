@@ -6,7 +6,7 @@ identifies one life of an object, from its creation or reset to the next.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.flows.opening.latches import (
@@ -115,19 +115,19 @@ def arrive(
     name: str = "",
     request: str = "",
     pod: str = "",
-    ended: Literal["", "keep", "rename"] = "",
+    has_ended: bool = False,
 ) -> Flow[Arrived]:
     """Count one arrival. If the barrier does not exist yet, wait up to `exist_ms` for it.
 
     `name` is how messages show the participant. Calls with the same `request` count once and get the same answer.
 
-    `pod` is the UID of the pod that arrives, by which `withdraw` can take the arrival back. `ended` is set for a pod
-    that has ended and cannot arrive again: a failed barrier then keeps the arrival for its reopening.
+    `pod` is the UID of the pod that arrives, by which `withdraw` can take the arrival back. `has_ended` is for a pod
+    that cannot arrive again: a failed barrier then keeps the arrival for its reopening.
 
     Raises `NotFound` after `exist_ms`, `BarrierFailed`, and `Unavailable`, also if too few replicas acknowledged it.
     """
     participant = Participant.of(arrival, name)
-    about = about_participant(participant, pod=pod, ended=ended)
+    about = about_participant(participant, pod=pod, ended="1" if has_ended else "")
     call = Call(ARRIVE, keys.meta, (request or new_request_id(), participant.id, *about), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply

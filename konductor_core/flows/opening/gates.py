@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.opening.latches import LatchState
     from konductor_core.flows.protocol.objects import Defined
     from konductor_core.models import Check, GateSpec, GateStatus
-__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "targets", "wait"]
+__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "wait"]
 
 EVALUATE: Final = FUNCTIONS["gate_evaluate"]
 OVERRIDE: Final = FUNCTIONS["gate_override"]
@@ -100,20 +100,14 @@ class _GateWait(LatchWait[Passed]):
         return GateFailed(f"{self.keys.id} has failed: {state.note}{age}", hint=hint)
 
 
-def targets(spec: GateSpec, namespace: str) -> list[ObjectRef]:
-    """Return the gates that the conditions of a gate in `namespace` name."""
-    return [
-        ObjectRef(condition.type, condition.namespace or namespace, condition.name)
-        for condition in spec.conditions
-        if condition.type == Kind.GATE
-    ]
-
-
 def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, owner: str) -> Flow[Defined]:
-    """Create a gate or update it to this spec. Raises `InvalidInput` if it would wait for itself, and `Owned`."""
-    from konductor_core.conditions.cycles import CycleSearch
+    """Create a gate or update it to this spec. Raises `InvalidInput` if that adds a dependency cycle, and `Owned`."""
+    from konductor_core.conditions.cycles import CycleSearch, gates_to_open
 
-    search = CycleSearch(ObjectRef(Kind.GATE, keys.namespace, keys.name), targets(spec, keys.namespace))
+    start = ObjectRef(Kind.GATE, keys.namespace, keys.name)
+    targets = gates_to_open(spec.conditions, keys.namespace)
+    stored_targets = (yield from _targets_of(start, keys.namespace)) if targets else []
+    search = CycleSearch(start, [target for target in targets if target not in stored_targets])
     while search.pending:
         gate = search.next()
         search.add(gate, (yield from _targets_of(gate, keys.namespace)))
@@ -125,7 +119,9 @@ def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, o
 
 
 def _targets_of(gate: ObjectRef, own_namespace: str) -> Flow[list[ObjectRef]]:
-    """Return the gates that a gate refers to; none if it does not exist, or if another namespace may not be read."""
+    """Return the gates that a gate waits for; none if it does not exist, or if another namespace may not be read."""
+    from konductor_core.conditions.cycles import gates_to_open
+
     try:
         status = yield from flows.snapshots.read_gate(ObjectKeys(gate.namespace, Kind.GATE, gate.name))
     except Unavailable as error:
@@ -134,7 +130,7 @@ def _targets_of(gate: ObjectRef, own_namespace: str) -> Flow[list[ObjectRef]]:
         return []
     except KonductorError:
         return []
-    return targets(status.spec, gate.namespace)
+    return gates_to_open(status.spec.conditions, gate.namespace)
 
 
 def in_run(status: GateStatus) -> Flow[GateSpec]:

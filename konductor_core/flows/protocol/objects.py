@@ -173,9 +173,14 @@ def _owned(keys: ObjectKeys, verb: str) -> Owned:
     )
 
 
-def delete(keys: ObjectKeys, owner: str) -> Flow[bool]:
-    """Delete the object; return False if there was none. Raises `Owned` for an object of a custom resource."""
-    answer = yield from call(keys, "delete", new_request_id(), owner)
+def delete(keys: ObjectKeys, owner: str, *, is_mirror: bool = False) -> Flow[bool]:
+    """Delete the object; return False if there was none. Raises `Owned` for an object of a custom resource.
+
+    `is_mirror` says that a user has deleted the resource that showed the object. A lock then keeps its holders for a
+    new resource, as it does when any other resource is deleted.
+    """
+    options = ("mirror",) if is_mirror and not keys.kind.opens else ()
+    answer = yield from call(keys, "delete", new_request_id(), owner, *options)
     if answer.reply[0] == Code.OWNED:
         raise _owned(keys, "delete")
     return bool(answer.reply[0] == Code.DELETED)

@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Generator
 from enum import IntEnum
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 __all__ = [
     "BEHIND_SENTINELS",
@@ -27,6 +27,7 @@ __all__ = [
     "Call",
     "Clock",
     "Command",
+    "Eviction",
     "Flow",
     "Lane",
     "Listen",
@@ -96,12 +97,29 @@ class Lane(IntEnum):
     """A call for all waiters that share connections."""
 
 
+class Eviction(NamedTuple):
+    """How a server evicts keys when it is full."""
+
+    policy: str
+    """Its `maxmemory-policy`."""
+    evicted_keys: int
+    """The number of keys that it has evicted since its start, of all its users."""
+
+
 class Answer:
     """The result of a `Call`: the function's `reply`, with its times and acknowledgements."""
 
-    __slots__ = ("acks", "received", "replicas", "reply", "sent")
+    __slots__ = ("acks", "eviction", "received", "replicas", "reply", "sent")
 
-    def __init__(self, sent: float, reply: list[Any], acks: int, received: float, replicas: int = 0) -> None:
+    def __init__(  # noqa: PLR0917 - a keyword is slower
+        self,
+        sent: float,
+        reply: list[Any],
+        acks: int,
+        received: float,
+        replicas: int = 0,
+        eviction: Eviction | None = None,
+    ) -> None:
         self.sent = sent
         """A moment just before the call was sent."""
         self.reply = reply
@@ -111,6 +129,8 @@ class Answer:
         """When the reply arrived."""
         self.replicas = replicas
         """The number of replicas that had to acknowledge the call."""
+        self.eviction = eviction
+        """None unless the server's policy evicts keys. If the reply tells of a grant, it was read after that grant."""
 
 
 class Call:

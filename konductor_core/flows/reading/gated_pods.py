@@ -80,6 +80,7 @@ def _encode(unmet: Unmet) -> dict[str, object]:
         "superseded": check.is_superseded,
         "jobs": unmet.jobs,
         "pods": unmet.has_pods,
+        "run": unmet.run,
     }
 
 
@@ -90,4 +91,4 @@ def _decode(row: dict[str, Any]) -> Unmet:
     check = Check(**texts, value=int(row["value"]) or None, met=False, is_superseded=bool(row["superseded"]))
     jobs = tuple(map(printable, row.get("jobs", ())[:NAMED]))
     has_pods = None if row.get("pods") is None else bool(row["pods"])
-    return Unmet(check, row["outlook"], printable(row["word"]), jobs, has_pods)
+    return Unmet(check, row["outlook"], printable(row["word"]), jobs, has_pods, printable(row.get("run", "")))

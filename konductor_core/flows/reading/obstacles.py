@@ -17,7 +17,6 @@ from konductor_core.flows.protocol.unreadable import MISREAD
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.guests import split_guest
-from konductor_core.values.legacy import UNREADY, unready_node
 from konductor_core.values.origins import Origin
 from konductor_core.values.texts import shortened
 
@@ -30,6 +29,8 @@ MOST: Final = 100
 """The most entries of a list in a note."""
 MAX_TEXT_LENGTH: Final = 300
 """The most characters of a text in a note."""
+UNREADY: Final = "its node is not ready: "
+"""The beginning of the text of a pod whose node is not ready. The node's name follows: no stored field has it."""
 
 
 class Obstacle(NamedTuple):
@@ -70,13 +71,14 @@ class Obstacle(NamedTuple):
     @property
     def node(self) -> str:
         """The node that is not ready, if that is the obstacle."""
-        return unready_node(self.text)
+        return self.text.removeprefix(UNREADY) if self.text.startswith(UNREADY) else ""
 
 
 def publish(namespace: str, obstacles: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
     obstacles = [obstacle._replace(text=shortened(obstacle.text, MAX_TEXT_LENGTH)) for obstacle in obstacles[:MOST]]
-    # Earlier releases blame a quota for each Job among the obstacles, so the webhook's refusals have their own key.
+    # The webhook's refusals have their own key. A row of `obstacles` has exactly four columns, and the previous
+    # release's koncli blames a quota for each workload there.
     obstacle_rows = [
         (obstacle.who, obstacle.text, obstacle.pending_arrivals, obstacle.others)
         for obstacle in obstacles

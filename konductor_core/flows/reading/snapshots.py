@@ -14,7 +14,7 @@ import json
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from konductor_core.flows.acquisition.conflicts import Newest
+from konductor_core.flows.acquisition.conflicts import Newest, deferred_stop
 from konductor_core.flows.opening.latches import NO_POD
 from konductor_core.flows.protocol.named_fields import rows_of, to_record
 from konductor_core.flows.protocol.objects import absent
@@ -39,16 +39,17 @@ from konductor_core.models import (
     Waiter,
     WaitGroupStatus,
 )
+from konductor_core.models.attempts import Repeat
+from konductor_core.models.failures import failure_facts
 from konductor_core.models.objects import Missing
 from konductor_core.models.pauses import SlotPause
-from konductor_core.models.storing import decoder
+from konductor_core.models.storing import decode_spec, decoder
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED, mode_of
 from konductor_core.values.guests import guest_of
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import deferred_stop, failure_facts
 from konductor_core.values.members import split_member
 from konductor_core.values.names import unescaped
 from konductor_core.values.process import split_place
@@ -95,13 +96,13 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
         raise absent(keys)
     reply = to_record(words, 2)
     meta = to_record(reply["hash"])
-    # With slots or a pause, `permits` is 0 so that earlier releases grant nothing. `limit` has the real number, and
-    # `alllimit` and `allslots` also count the paused slots. See lua/lib/limits.lua.
+    # With slots or a pause, the stored `permits` is 0. `limit` has the real number, and `alllimit` and `allslots` also
+    # count the paused slots. See lua/lib/limits.lua.
     if "limit" in meta:
         meta["permits"] = meta["limit"]
         if "narrowed" in meta and "allslots" in meta:
             meta |= {"permits": meta["alllimit"], "slots": meta["allslots"]}
-    # An earlier release leaves the overrides behind when it replaces a keyed semaphore with one that is not keyed.
+    # A stored semaphore that is not keyed may still have the `overrides` of a keyed one that it has replaced.
     if not meta.get("keyttl"):
         meta.pop("overrides", None)
     fields_of_kind = _latch_fields if keys.kind in _LATCH_KINDS else _permit_fields
@@ -112,7 +113,7 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
         key=keys.key,
         labels={str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
         next_change_ms=int(words[1]),
-        spec=decoder(SPECS[keys.kind])(meta, keyed=bool(meta.get("keyttl"))),
+        spec=decode_spec(SPECS[keys.kind], meta),
         **fields_of_kind(keys, reply, meta),
     )
 
@@ -251,12 +252,13 @@ def _latch_fields(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str])
             values[name] = tuple(map(decoder(Member), rows_of(reply, name)))
     else:
         values |= _barrier_fields(reply, meta)
+    values["repeated"] = tuple(map(decoder(Repeat), rows_of(reply, "repeated")))
     return values | _participant_fields(rows_of(reply, "coming"), meta)
 
 
 def _gate_fields(meta: dict[str, str]) -> dict[str, Any]:
     values: dict[str, Any] = {}
-    # A reset by an earlier release leaves these two fields behind.
+    # A stored gate may still have these two fields from before its last reset.
     if meta["verdict"] == "Waiting":
         values["is_outdated"] = False
     if meta["verdict"] != "Failed":
@@ -292,7 +294,7 @@ def _participant_fields(coming: list[dict[str, Any]], meta: dict[str, str]) -> d
         values["missing"] = tuple(map(decoder(Missing), sorted(coming, key=lambda row: row["name"])))
     if meta["phase"] not in {"Open", "Done"}:
         values["failures"] = tuple(_failure(json.loads(row["failure"])) for row in coming if row["failure"])
-    # A reset by an earlier release leaves these fields behind.
+    # A stored barrier or wait group may still have these fields from before its last reset.
     if meta["phase"] != "Failed":
         values |= {"failed_ms": None, "reason": None}
     if int(meta.get("reopened") or 0) < int(meta["created"]):
@@ -302,7 +304,7 @@ def _participant_fields(coming: list[dict[str, Any]], meta: dict[str, str]) -> d
 
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
-    stored = failure_facts(str(stored["reason"])) | stored  # earlier releases have stored these fields only in `reason`
+    stored = failure_facts(str(stored["reason"])) | stored  # a stored failure may have these facts only in `reason`
     types: dict[object, Any] = {"str": str, "int": int, "bool": bool}
     stored_fields = [field for field in fields(Failure) if field.name in stored]
     return Failure(**{field.name: types[field.type](stored[field.name]) for field in stored_fields})

@@ -120,7 +120,7 @@ class AsyncKonductor:
         `Caller`.
         """
         other = copy(self)
-        other._caller = self._caller._replace(client="", sharing=None, **terms)  # noqa: SLF001 - our own
+        other._caller = self._caller._replace(client="", sharing=None)._replace(**terms)  # noqa: SLF001 - our own
         return other
 
     def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
@@ -185,7 +185,7 @@ class AsyncKonductor:
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_progress: Notify | None = None,
@@ -206,6 +206,8 @@ class AsyncKonductor:
             raise InvalidInput("nothing to acquire: name at least one object, like semaphore/load-concurrency")
         if len({keys.id for keys in permits}) < len(permits):
             raise InvalidInput(f"an object is named twice in {', '.join(sorted(amounts))}: name each once")
+        if renew is None and ttl is None:
+            renew = True
         objects, counts = tuple(permits), tuple(permits.values())
         request = self._caller.request(objects, counts, ttl, priority, holder, force=force)
         shares_per_object = (

@@ -7,7 +7,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal, TypeAlias, cast
 
 from konductor_core import flows, models
-from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput, WaitTimeout
 from konductor_core.handles._async.base import AsyncHandle
 from konductor_core.handles.caller import keying, warn_uncounted
@@ -83,7 +82,6 @@ class AsyncBarrier(AsyncHandle):
         name: str | None = None,
         gang: bool = False,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
-        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Arrived:
         """Arrive under the ID `holder`, which counts once. Its default is that of this pod, thread or task.
@@ -96,7 +94,7 @@ class AsyncBarrier(AsyncHandle):
         flow = partial(
             flows.barriers.arrive,
             arrival=self._caller.participant(arrival, name),
-            exist_ms=_exist_ms(exist_timeout, patience),
+            exist_ms=to_ms(exist_timeout, what="exist_timeout"),
             pod=self._caller.owner.uid if gang else "",
         )
         arrived = await self._run(flow, on_progress)
@@ -147,7 +145,6 @@ class AsyncBarrier(AsyncHandle):
         *,
         timeout: Duration | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
-        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Opened:
         """Arrive, then wait for the cycle in which the arrival counts.
@@ -161,7 +158,7 @@ class AsyncBarrier(AsyncHandle):
             flows.barriers.arrive_and_wait,
             arrival=self._caller.participant(arrival),
             timeout_ms=timeout_ms(timeout),
-            exist_ms=_exist_ms(exist_timeout, patience),
+            exist_ms=to_ms(exist_timeout, what="exist_timeout"),
             on_leave=partial(note_withdrawal, self._withdrawal_key, arrival)
             if self._caller.is_anonymous(holder)
             else None,
@@ -226,7 +223,6 @@ class AsyncWaitGroup(AsyncHandle):
         count: int = 1,
         name: str | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
-        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Counted:
         """Add a member, whose name counts once, or `count` members without a name.
@@ -236,7 +232,7 @@ class AsyncWaitGroup(AsyncHandle):
         """
         member, count = _members(member, count)
         participant = self._caller.participant(member, name)
-        exist_ms = _exist_ms(exist_timeout, patience)
+        exist_ms = to_ms(exist_timeout, what="exist_timeout")
         flow = partial(flows.waitgroups.add, member=participant, count=count, exist_ms=exist_ms)
         return await self._run(flow, on_progress)
 
@@ -247,7 +243,6 @@ class AsyncWaitGroup(AsyncHandle):
         count: int = 1,
         name: str | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
-        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Counted:
         """Mark a member as done, or `count` members without a name. A name that was not added stands for one of those.
@@ -257,7 +252,7 @@ class AsyncWaitGroup(AsyncHandle):
         """
         member, count = _members(member, count)
         participant = self._caller.participant(member, name)
-        exist_ms = _exist_ms(exist_timeout, patience)
+        exist_ms = to_ms(exist_timeout, what="exist_timeout")
         flow = partial(
             flows.waitgroups.done,
             member=participant,
@@ -378,14 +373,6 @@ def _condition(given: Conditional) -> Condition:
     if isinstance(given, str):
         return models.Condition.parse(given)
     return models.Condition.from_dict(given, where="condition")
-
-
-def _exist_ms(exist_timeout: Duration, patience: Duration | None) -> int:
-    """Return how long to wait for an object to exist. `patience` is the deprecated name of `exist_timeout`."""
-    if patience is None:
-        return to_ms(exist_timeout, what="exist_timeout")
-    warn_renamed("patience=", "exist_timeout=", stacklevel=4)
-    return to_ms(patience, what="patience")
 
 
 def _members(member: str | None, count: int) -> tuple[str, int]:

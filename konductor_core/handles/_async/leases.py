@@ -37,11 +37,10 @@ class AsyncLeases(LeasesBase[AsyncLease]):
         driver: AsyncDriver,
         holds: Iterable[LeaseState],
         *,
-        renewing: bool,
+        renewing: bool | None,
         on_lost: Callable[[AsyncLease], object] | None,
-        scoped: bool = False,  # noqa: ARG003 - earlier releases have it, so callers may pass it
     ) -> Self:
-        """Return a lease for each state in `holds`, renewed in the background if `renewing`. `scoped` is ignored."""
+        """Return a lease for each state in `holds`, renewed in the background if `renewing`; for None, in a block."""
         leases = cls([AsyncLease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
@@ -104,6 +103,12 @@ class AsyncLeases(LeasesBase[AsyncLease]):
         return outcomes
 
     async def __aenter__(self) -> Self:
+        try:
+            for lease in self._leases:
+                lease._begin_block()  # noqa: SLF001 - our own
+        except BaseException as error:  # a signal's exception, after which Python does not end the block
+            await self.__aexit__(type(error), error, None)
+            raise
         return self
 
     @even_if_interrupted

@@ -63,7 +63,7 @@ class AsyncLockHandle(AsyncPermitHandle):
     ) -> Defined:
         """Create the object, or update it. The arguments are those of `AsyncSemaphore.define`.
 
-        Raises `InvalidInput`, `Owned`.
+        Without `key_ttl`, a keyed once never forgets a finished key. Raises `InvalidInput`, `Owned`.
         """
         if max_hold is not None and self.kind is Kind.ONCE:
             raise InvalidInput("a once has no max_hold", hint="let its task hold a mutex that has one")
@@ -98,7 +98,8 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         """Create the mutex, or update it. Raises `InvalidInput`, `Owned`.
 
         `on_conflict` is what a request does that finds it held: with `Skip` it ends at once, with `KeepNewest` it ends
-        older waiters, and with `Replace` it also asks the holder to stop.
+        older waiters, and with `Replace` it also asks the holder to stop. With those two, a keyed mutex never forgets a
+        key unless it has a `key_ttl`.
         """
         fields = _duration_fields(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
         return await self.define_spec(models.MutexSpec(on_conflict=on_conflict, **fields), labels, owner)

@@ -63,7 +63,7 @@ class AsyncAcquireOptions(TypedDict, total=False):
     """The keyword arguments of all methods that acquire. `AsyncSemaphore.acquire` describes them."""
 
     holder: str | None
-    renew: bool
+    renew: bool | None
     must_exist: bool
     force: bool
     on_progress: Notify | None
@@ -86,6 +86,8 @@ class AsyncPermitHandle(AsyncHandle):
     """The class of the leases that this handle returns."""
     _claims: ClassVar[bool] = True
     """True if an acquire may return before Redis has confirmed the lease's full TTL."""
+    _is_election: ClassVar[bool] = False
+    """True for the semaphore by which controllers elect a leader."""
     _acquired: AcquiredLeases[AsyncLease] | None = None
     """The leases that were acquired through this handle. The first acquire creates it."""
 
@@ -98,7 +100,7 @@ class AsyncPermitHandle(AsyncHandle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_progress: Notify | None = None,
@@ -129,7 +131,7 @@ class AsyncPermitHandle(AsyncHandle):
 
     async def _take_for_block(self, options: Mapping[str, Any]) -> AsyncLease:
         """Acquire the lease of a block, with the options of a guard."""
-        return await self._take({"renew": True, **options}, for_block=True)
+        return await self._take(options, for_block=True)
 
     def _acquisition(
         self,
@@ -139,7 +141,7 @@ class AsyncPermitHandle(AsyncHandle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_lost: Callable[[AsyncLease], object] | None = None,
@@ -166,6 +168,9 @@ class AsyncPermitHandle(AsyncHandle):
             raise
         if for_block:
             request.keep_permits()
+        if renew is None and (for_block or ttl is None):
+            renew = True
+        request.is_election = self._is_election
         request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
         acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
@@ -266,7 +271,7 @@ class AsyncPermitHandle(AsyncHandle):
             if own := self._own_lease(holder, token):
                 return await own.renew(ttl)
             raise
-        return AsyncLease(self._driver, state)
+        return AsyncLease(self._driver, state, renewing=None)
 
     @for_calling_task
     async def release(self, holder: str | None = None, token: int | None = None, **unknown: Never) -> Released:
@@ -455,7 +460,7 @@ class AsyncSemaphore(AsyncGuardedHandle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_progress: Notify | None = None,
@@ -464,7 +469,8 @@ class AsyncSemaphore(AsyncGuardedHandle):
     ) -> AsyncLease:
         """Acquire permits. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the semaphore's.
 
-        With `renew` the lease is renewed in the background, at a third of its TTL, until it is released. If it is lost,
+        The lease is renewed in the background, at a third of its TTL, until it is released. With a `ttl`, that happens
+        only in an `async with` block. `renew=True` always renews, and `renew=False` never. If the lease is lost,
         `AsyncLease.lost` is set and `on_lost` is called. Raises `WouldBlock`, `WaitTimeout`, `Impossible`, `NotFound`
         (with a timeout of 0 or `must_exist`), `AlreadyWaiting`, `InvalidInput`.
         """

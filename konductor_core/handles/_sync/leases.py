@@ -38,11 +38,10 @@ class Leases(LeasesBase[Lease]):
         driver: Driver,
         holds: Iterable[LeaseState],
         *,
-        renewing: bool,
+        renewing: bool | None,
         on_lost: Callable[[Lease], object] | None,
-        scoped: bool = False,  # noqa: ARG003 - earlier releases have it, so callers may pass it
     ) -> Self:
-        """Return a lease for each state in `holds`, renewed in the background if `renewing`. `scoped` is ignored."""
+        """Return a lease for each state in `holds`, renewed in the background if `renewing`; for None, in a block."""
         leases = cls([Lease(driver, state, renewing=renewing, on_lost=on_lost) for state in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
@@ -105,6 +104,12 @@ class Leases(LeasesBase[Lease]):
         return outcomes
 
     def __enter__(self) -> Self:
+        try:
+            for lease in self._leases:
+                lease._begin_block()  # noqa: SLF001 - our own
+        except BaseException as error:  # a signal's exception, after which Python does not end the block
+            self.__exit__(type(error), error, None)
+            raise
         return self
 
     @even_if_interrupted

@@ -62,7 +62,7 @@ class AcquireOptions(TypedDict, total=False):
     """The keyword arguments of all methods that acquire. `Semaphore.acquire` describes them."""
 
     holder: str | None
-    renew: bool
+    renew: bool | None
     must_exist: bool
     force: bool
     on_progress: Notify | None
@@ -85,6 +85,8 @@ class PermitHandle(Handle):
     """The class of the leases that this handle returns."""
     _claims: ClassVar[bool] = True
     """True if an acquire may return before Redis has confirmed the lease's full TTL."""
+    _is_election: ClassVar[bool] = False
+    """True for the semaphore by which controllers elect a leader."""
     _acquired: AcquiredLeases[Lease] | None = None
     """The leases that were acquired through this handle. The first acquire creates it."""
 
@@ -96,7 +98,7 @@ class PermitHandle(Handle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_progress: Notify | None = None,
@@ -127,7 +129,7 @@ class PermitHandle(Handle):
 
     def _take_for_block(self, options: Mapping[str, Any]) -> Lease:
         """Acquire the lease of a block, with the options of a guard."""
-        return self._take({"renew": True, **options}, for_block=True)
+        return self._take(options, for_block=True)
 
     def _acquisition(
         self,
@@ -137,7 +139,7 @@ class PermitHandle(Handle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_lost: Callable[[Lease], object] | None = None,
@@ -164,6 +166,9 @@ class PermitHandle(Handle):
             raise
         if for_block:
             request.keep_permits()
+        if renew is None and (for_block or ttl is None):
+            renew = True
+        request.is_election = self._is_election
         request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
         acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
@@ -263,7 +268,7 @@ class PermitHandle(Handle):
             if own := self._own_lease(holder, token):
                 return own.renew(ttl)
             raise
-        return Lease(self._driver, state)
+        return Lease(self._driver, state, renewing=None)
 
     def release(self, holder: str | None = None, token: int | None = None, **unknown: Never) -> Released:
         """End the holder's lease for all members. Return whether it was held, expired or not held.
@@ -448,7 +453,7 @@ class Semaphore(GuardedHandle):
         priority: int = 0,
         *,
         holder: str | None = None,
-        renew: bool = False,
+        renew: bool | None = None,
         must_exist: bool = False,
         force: bool = False,
         on_progress: Notify | None = None,
@@ -457,7 +462,8 @@ class Semaphore(GuardedHandle):
     ) -> Lease:
         """Acquire permits. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the semaphore's.
 
-        With `renew` the lease is renewed in the background, at a third of its TTL, until it is released. If it is lost,
+        The lease is renewed in the background, at a third of its TTL, until it is released. With a `ttl`, that happens
+        only in a `with` block. `renew=True` always renews, and `renew=False` never. If the lease is lost,
         `Lease.lost` is set and `on_lost` is called. Raises `WouldBlock`, `WaitTimeout`, `Impossible`, `NotFound`
         (with a timeout of 0 or `must_exist`), `AlreadyWaiting`, `InvalidInput`.
         """

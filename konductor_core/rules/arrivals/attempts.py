@@ -35,7 +35,7 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import is_sidecar
-from konductor_core.values import legacy
+from konductor_core.values import termination_messages
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container, moment_ms
 from konductor_core.values.participants import COPY, VARIABLES
@@ -112,7 +112,7 @@ class Exit(NamedTuple):
         if not self.container:
             return ""
         reason = "" if self.reason in {"", "Error"} else f" ({self.reason})"
-        # `legacy.failure_facts` recognises a superseded acquire by this sentence.
+        # `failure_facts` recognises a superseded acquire by this sentence.
         if not is_own_container(self.container) or self.code == Superseded.exit_code:
             return f"container {self.container} exited with code {self.code}{reason}"
         if self.message:  # without its advice, which is out of date once the report is read
@@ -150,7 +150,7 @@ class Attempt:
     index: str = ""
     """The pod's completion index. Empty unless its Job is Indexed."""
     work: str = ""
-    """The name that all attempts at the pod's work share, from the webhook. Pods of an earlier release have none."""
+    """The name that all attempts at the pod's work share, from the webhook. Empty up to stored format 2."""
     is_pool: bool = False
     """True if the webhook has found that the pod's Job is a *pool*: it has several completions and no indexes."""
     given: str = ""
@@ -160,7 +160,8 @@ class Attempt:
     restarts: bool = False
     """True if the `restartPolicy` is `Always`."""
     stops_on_loss: bool = False
-    """True if Konductor stops the pod when it loses a lease, or has stopped it already."""
+    """True if the sidecar signals the app when it loses a lease, or if Konductor has stopped the pod. Either way, the
+    pod's Job may count a success that is none."""
     phase: str = ""
     """The phase that the pod would have with only its main containers."""
     finished: bool = False
@@ -267,7 +268,7 @@ class Attempt:
 
         # Konductor's own container names the object in its termination message.
         if has_given_up and is_own:
-            named_object = legacy.object_in(self.exit.message)
+            named_object = termination_messages.object_in(self.exit.message)
             if named_object:
                 return [named_object]
 
@@ -358,7 +359,7 @@ class Attempt:
             is_last_try=requested.is_last_try,
             given=requested.arrival_id,
             restarts=pod.spec.get("restartPolicy") == "Always",
-            stops_on_loss=requested.on_lost != "continue" or STOPPED in annotations,
+            stops_on_loss=requested.on_lost == "signal" or STOPPED in annotations,
             phase=phase,
             finished=ended and not pod.is_interrupted and not is_expiring(pod),
             stopped=_stop_reason(pod),
@@ -493,7 +494,9 @@ def is_expiring(pod: KubePod) -> bool:
 
 def _stop_reason(pod: KubePod) -> str:
     """Return the reason for which a pod is being stopped or was stopped, or ""."""
-    if pod.annotations.get(STOPPED) in _STOP_REQUESTS:
+    # The kubelet's `DeadlineExceeded` says only how Konductor has stopped a pod.
+    has_our_deadline = STOPPED in pod.annotations and pod.spec.get("activeDeadlineSeconds") == PASSED_DEADLINE
+    if has_our_deadline or pod.annotations.get(STOPPED) in _STOP_REQUESTS:
         return str(pod.annotations[STOPPED])
     if pod.status.get("reason") == SUPERSEDED:  # it was failed behind its gate, which no later deletion changes
         return SUPERSEDED
@@ -510,7 +513,7 @@ def exit_of(pod: KubePod) -> Exit:
         end = present_end or (status.get("lastState") or {}).get("terminated") or {}
         if end.get("exitCode") and status["name"] not in sidecars:
             name = status["name"]
-            message = legacy.last_error(end.get("message", "")) if is_own_container(name) else ""
+            message = termination_messages.last_error(end.get("message", "")) if is_own_container(name) else ""
             return Exit(name, end["exitCode"], end.get("reason", ""), message[:MESSAGE_LENGTH])
     return Exit()
 

@@ -74,10 +74,11 @@ def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status
     ref = use.ref if spec.keyed else use.ref.parent  # `parent` is the barrier without a key
     effect = "nothing holds the lock between the steps" if use.is_hold else "its waiters do not wait for this Job"
     command = command_line("koncli", "barrier", "reset", ref.target, "-n", ref.namespace)
-    remedy = "to start over, delete the Jobs, and before you apply them again run"
+    remedy = f"to start over, delete the Jobs, and before you apply them again run: {command}"
     if cron_job_of(job.metadata) and not spec.keyed:
-        remedy = f"use a keyed barrier and {Annotation.RUN}, or before each run"
-    return f"{ref.id} is still open from an earlier run, so {effect}; {remedy}: {command}"
+        # A reset before each run is no remedy: a late Job of one run would count for the next.
+        remedy = f"use a keyed barrier and {Annotation.RUN}: docs/every-night.md#cronjobs"
+    return f"{ref.id} is still open from an earlier run, so {effect}; {remedy}"
 
 
 def _may_be_late(work: str, spec: BarrierSpec, status: Json, created_ms: float) -> bool:

@@ -65,7 +65,7 @@ def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int
     if job.counts(pods, index):
         if active:  # only the pod's last status tells whether Konductor has stopped it
             return ParticipantOutcome.RUNNING
-        # If Konductor stops these pods when they lose a lease, one must have exited with 0 without such a stop.
+        # If Konductor may have stopped one of these pods, one must have exited with 0 without such a stop.
         is_trusted = not any(pod.stops_on_loss for pod in pods) or any(pod.has_exited_cleanly for pod in pods)
         return ParticipantOutcome.SUCCEEDED if is_trusted else ParticipantOutcome.FAILED
 
@@ -97,7 +97,9 @@ def real_successes(job: Job, pods: Sequence[Attempt]) -> int:
     proven_ids = {pod.index or pod.uid for pod in pods if pod.has_succeeded}
     doubtful_ids = set()
     for pod in pods:
-        if pod.is_false_success and (not pod.index or job.counts((), pod.index)):
+        # A pod that was removed while it ran, as from a lost node, has had no exit that its Job could count.
+        has_vanished = pod.gone and not pod.ended
+        if pod.is_false_success and not has_vanished and (not pod.index or job.counts((), pod.index)):
             doubtful_ids.add(pod.index or pod.uid)
     undoubted = job.succeeded - len(doubtful_ids - proven_ids)
     # The Job may not have counted a doubtful pod at all. So keep at least the successes that pods have shown.

@@ -54,9 +54,9 @@ class Entry(NamedTuple):
         if self.target.on == "gang":
             return True
         arrives_by_itself = self.target.on in {"command", "start"} and not self.target.arrival
-        # The webhook of an earlier Konductor release gave a Job's pods no `work`. `given` is the pod's `arrival-id`.
-        is_of_earlier_release = self.pod.job_uid and not self.pod.work and not self.pod.given
-        arrives_under_pod_uid = self.participant.pool or is_of_earlier_release
+        # A Job's pod without the annotation `work` arrives under its uid, unless it has an `arrival-id` (`given`).
+        is_job_pod_without_id = self.pod.job_uid and not self.pod.work and not self.pod.given
+        arrives_under_pod_uid = self.participant.pool or is_job_pod_without_id
         return arrives_by_itself and bool(arrives_under_pod_uid)
 
     @property
@@ -73,7 +73,7 @@ class Entry(NamedTuple):
     def of(cls, pod: Attempt, target: ArrivalTarget, job: Job | None) -> Entry:
         """Return the entry of a pod at `target`.
 
-        A pod without the webhook's annotation `work` gets the arrival ID that earlier Konductor releases used.
+        A pod without the webhook's annotation `work` gets the name of its work from its Job.
         """
         if job is not None and not pod.work:
             completions = job.size if pod.is_template else job.completions

@@ -4,12 +4,13 @@ A pod may succeed and be deleted while Redis or the controller is down, and its 
 webhook writes a tombstone while the API server deletes the object. The controller deletes the tombstone when Redis has
 the result. Unlike a finalizer, a tombstone blocks no deletion, drain or uninstallation.
 
-The data has the fields of an `Attempt` (a pod) or a `Job` as JSON, spread over three keys so that older controllers can
-read it: `pod` or `job`, `MORE`, and `OPTIONAL`. A Job's *templates* are the pods that it would make, as `Attempt`s.
+The data has the fields of an `Attempt` (a pod) or a `Job` as JSON, under the key `pod` or `job`. Readers ignore unknown
+fields. A Job's *templates* are the pods that it would make, as `Attempt`s.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import json
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -28,33 +29,13 @@ __all__ = ["LABEL", "LIMIT", "NAMESPACE_LABEL", "Tombstone", "data_of", "limit_r
 
 LABEL: Final = f"{PREFIX}tombstone"
 NAMESPACE_LABEL: Final = f"{PREFIX}tombstone-namespace"
-"""The label with the namespace of the pod or Job. Tombstones of earlier releases lack it."""
+"""The label with the namespace of the pod or Job. Tombstones of stored format 3 lack it."""
 
 LIMIT: Final = 1_000
 """The most tombstones of one namespace, each counted with its weight."""
 CHARS_PER_WEIGHT: Final = 10_000
 """A large tombstone counts once more for each so many characters."""
 
-MORE: Final = "more"
-"""The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
-_LATER_FIELDS: Final = {
-    Attempt: ("awaited", "called_waits", "stops_on_loss", "lost_lease", "awaits_keeper"),
-    Job: (
-        "size",
-        "is_controlled",
-        "failed",
-        "kept",
-        "created_ms",
-        "templates",
-        "has_deletion_timestamp",
-        "is_suspended",
-    ),
-}
-"""The fields that are stored under `MORE`."""
-OPTIONAL: Final = "optional"
-"""The key of the data with the fields that 0.2.0 would refuse in `MORE`. Readers ignore unknown ones here."""
-_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms", "is_last_try", "deleted_ms", "gated_for", "labels")
-"""The fields that are stored under `OPTIONAL`."""
 MAX_TEMPLATES: Final = 100
 """The most of a Job's `templates` that a tombstone stores."""
 
@@ -77,11 +58,9 @@ class Tombstone(NamedTuple):
         config_map = KubeObject(body)
         data = body.get("data") or {}
         try:
-            fields = json.loads(data.get("job") or data["pod"]) | json.loads(data.get(MORE, "{}"))
+            fields = _stored_fields(data)
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
-            if OPTIONAL in data:
-                deleted = _with_optional(deleted, json.loads(data[OPTIONAL]))
-        except (LookupError, TypeError, ValueError):
+        except (AttributeError, LookupError, TypeError, ValueError):
             deleted = None
         return cls(config_map.ref("ConfigMap"), config_map.uid, deleted, weight_of(data))
 
@@ -103,34 +82,28 @@ def data_of(deleted: Attempt | Job) -> dict[str, str]:
     """Return the `data` of the ConfigMap for a deleted pod or Job."""
     if isinstance(deleted, Job):
         templates = [_fields_of(template) for template in deleted.templates[:MAX_TEMPLATES]]
+        # The previous release's controller cannot read a Job without the field `stand_in`.
         fields = asdict(replace(deleted, templates=())) | {"templates": templates, "stand_in": None}
-    else:
-        fields = _fields_of(deleted)
-
-    # Move the fields that older controllers would refuse to the keys that those controllers do not read.
-    more = {name: fields.pop(name) for name in _LATER_FIELDS[type(deleted)]}
-    optional = _pop_optional(fields)
-    optional["templates"] = [_pop_optional(template) for template in more.get("templates") or ()]
-    return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more), OPTIONAL: json.dumps(optional)}
+        return {"job": json.dumps(fields)}
+    return {"pod": json.dumps(_fields_of(deleted))}
 
 
-def _pop_optional(fields: dict[str, Any]) -> dict[str, Any]:
-    """Remove the optional fields from `fields`, and return them."""
-    return {name: fields.pop(name) for name in _OPTIONAL_FIELDS if name in fields}
+def _stored_fields(data: Mapping[str, str]) -> dict[str, Any]:
+    """Return all fields in the `data` of a ConfigMap.
+
+    Stored formats 4 to 10 have some fields under the key `more`, and formats 5 to 10 others under `optional`. The list
+    `templates` in `optional` has further fields for each of a Job's templates.
+    """
+    fields: dict[str, Any] = json.loads(data.get("job") or data["pod"]) | json.loads(data.get("more", "{}"))
+    optional: dict[str, Any] = json.loads(data.get("optional", "{}"))
+    for template, further_fields in zip(fields.get("templates", ()), optional.pop("templates", ()), strict=False):
+        template.update(further_fields)
+    return fields | optional
 
 
-def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt | Job:
-    """Return a pod or Job with the fields that its tombstone has under `OPTIONAL`."""
-    if isinstance(deleted, Attempt):
-        return _with_pod_fields(deleted, optional)
-    templates = tuple(map(_with_pod_fields, deleted.templates, optional["templates"]))
-    return replace(deleted, time_ms=optional["time_ms"], labels=optional.get("labels", {}), templates=templates)
-
-
-def _with_pod_fields(pod: Attempt, optional: dict[str, Any]) -> Attempt:
-    """Return a pod with the known fields of `optional`. JSON has turned their tuples into lists."""
-    pod = replace(pod, **_pop_optional(dict(optional)))
-    return replace(pod, locks=tuple(pod.locks), gated_for=tuple(pod.gated_for))
+def _known(fields: Mapping[str, Any], kind: type[Attempt | Job]) -> dict[str, Any]:
+    """Return the stored fields that `kind` has. After a rollback, a tombstone may have further ones."""
+    return {field.name: fields[field.name] for field in dataclasses.fields(kind) if field.name in fields}
 
 
 def _fields_of(pod: Attempt) -> dict[str, Any]:
@@ -140,16 +113,17 @@ def _fields_of(pod: Attempt) -> dict[str, Any]:
 
 def _attempt(fields: dict[str, Any]) -> Attempt:
     """Return the pod with these stored fields. JSON has turned their tuples into lists."""
-    targets = tuple(ArrivalTarget(*target) for target in fields.pop("goals"))
-    pod = Attempt(**fields, targets=targets)
-    return replace(pod, awaited=tuple(pod.awaited), called_waits=tuple(pod.called_waits), exit=Exit(*pod.exit))
+    targets = tuple(ArrivalTarget(*target) for target in fields["goals"])
+    tuples = {name: tuple(fields.get(name, ())) for name in ("awaited", "called_waits", "gated_for", "locks")}
+    pod = Attempt(**_known(fields | tuples, Attempt), targets=targets)
+    return replace(pod, exit=Exit(*pod.exit))
 
 
 def _job(fields: dict[str, Any], deleted_ms: int) -> Job:
     """Return the Job with these stored fields. An unfinished Job has ended at `deleted_ms`."""
-    # Older tombstones have a single template, under `stand_in`, and no `size`.
-    stand_in = fields.pop("stand_in")
+    # Stored format 3 has at most a single template, under `stand_in`, and no `size`.
+    stand_in = fields.get("stand_in")
     templates = tuple(map(_attempt, fields.pop("templates", [stand_in] if stand_in else [])))
     ranges = {name: tuple(map(tuple, fields.get(name, ()))) for name in ("completed", "failed", "kept")}
-    job = Job(**{"size": fields["completions"] or 1, **fields, **ranges}, templates=templates)
+    job = Job(**{"size": fields["completions"] or 1, **_known(fields, Job), **ranges}, templates=templates)
     return replace(job, counted=tuple(job.counted), ended_ms=job.ended_ms if job.outcome else deleted_ms)

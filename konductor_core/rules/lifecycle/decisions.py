@@ -39,7 +39,7 @@ class Stop(NamedTuple):
     cause: str = ""
     """The rest of a sentence that begins with the pod: `is superseded at mutex/deploy by …`."""
     keeps_pod: bool = False
-    """True if the pod is stopped by its `activeDeadlineSeconds` in place of a deletion, so that its log stays."""
+    """True if the pod is stopped by its `activeDeadlineSeconds` in place of a deletion, so that it counts as failed."""
 
 
 def stop_after_loss(pod: Pod) -> Stop | None:
@@ -53,15 +53,16 @@ def stop_after_loss(pod: Pod) -> Stop | None:
         return Stop(LEASE_LOST, is_marked=True)
 
     on_lost = pod.requested.on_lost
+    stop = Stop(LEASE_LOST, is_marked=True, keeps_pod=_works_for_job(pod))
     if on_lost == "delete-pod":
-        return Stop(LEASE_LOST, is_marked=True)
+        return stop
     if on_lost == "signal":
         # A sidecar that has restarted may know of no lease: the reboot of a node empties its volume.
         is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
         # A signal also does not end the work if the kubelet restarts the app, or if an init container is at work under
         # the leases (`lease_use.init` is its name).
         if is_unsignalled or pod.restarts or pod.lease_use.init:
-            return Stop(LEASE_LOST, is_marked=True)
+            return stop
     return None
 
 
@@ -78,14 +79,15 @@ def stop_if_asked(pod: Pod, status: PermitStatus, spec: Mapping[str, object]) ->
         if not _is_user(pod, lease):
             continue
         if lease.superseded_by and spec.get("onConflict") == "Replace":
-            return Stop(SUPERSEDED, is_marked=True, cause=f"is superseded at {name} by {lease.superseded_by}")
+            cause = f"is superseded at {name} by {lease.superseded_by}"
+            return Stop(SUPERSEDED, is_marked=True, cause=cause, keeps_pod=_works_for_job(pod))
         if lease.overdue_ms and status.max_hold_ms and spec.get("maxHold"):
             cause = f"is past the maxHold of {name}, which is {to_text(status.max_hold_ms)}"
-            return Stop(MAX_HOLD_EXCEEDED, is_marked=True, cause=cause, keeps_pod=_has_log_to_keep(pod))
+            return Stop(MAX_HOLD_EXCEEDED, is_marked=True, cause=cause, keeps_pod=_works_for_job(pod))
     return None
 
 
-def _has_log_to_keep(pod: Pod) -> bool:
+def _works_for_job(pod: Pod) -> bool:
     """Return whether a pod belongs to a Job, and has worked under its lease.
 
     Other pods are deleted, because their owners may never replace or remove a failed pod.

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, get_args
 
+from konductor_core.pods.annotations import STOPPED
 from konductor_core.rules.arrivals.attempts import Exit, exit_of
 from konductor_core.rules.lifecycle.pods import Pod, owners_of
 from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
@@ -83,6 +84,8 @@ def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
         cause = (
             body.status.get("message") or failure.description or body.status.get("reason") or "no reason is recorded"
         )
+        if STOPPED in body.annotations:  # the kubelet's message would blame the deadline that Konductor has set
+            cause = f"Konductor has stopped it ({body.annotations[STOPPED]})"
         return AwaitedPod(body.name, "failed", f"has failed: {cause}", failure.container)
     if crashed_pod := _crash(body):
         return crashed_pod

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.check.commands import unseen
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
+from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER, STOPPED
 from konductor_core.pods.grants import BoundLease, read_grants
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan
@@ -74,6 +74,8 @@ class Containers(NamedTuple):
     """True once any container of the app has started."""
     works_towards_readiness: bool = False
     """True while a pod with `early-release: ready` runs a container that may be migrating, even if one is `stuck`."""
+    acquirer_runs: bool = False
+    """True while the init container that acquires the pod's leases runs."""
 
     @property
     def runs_again(self) -> bool:
@@ -96,6 +98,7 @@ class Containers(NamedTuple):
             app_runs=any(map(_runs, app_statuses)),
             keeper_runs=_runs(keeper),
             keeper_has_restarted=bool(keeper.get("restartCount")),
+            acquirer_runs=any(status.get("name") == ACQUIRER and _runs(status) for status in init_statuses),
         )
         if holding_init:  # an app that has run before a reboot must start again
             containers = containers._replace(has_started=False)
@@ -220,6 +223,8 @@ class Pod:
     """The time between SIGTERM and SIGKILL for the pod's containers."""
     is_expiring: bool = False
     """True while the kubelet stops the pod for an `activeDeadlineSeconds` that Konductor has set."""
+    stop_reason: str = ""
+    """Why Konductor has stopped the pod, such as `LeaseLost`. Empty if it has not."""
     lease_use: LeaseUse = field(default_factory=LeaseUse)
     """Whether the pod has yet to acquire the leases of its annotations, works under them, or has released them."""
     bound_leases: tuple[BoundLease, ...] = ()
@@ -295,6 +300,11 @@ class Pod:
         if self.lease_use.has_released or self.lease_use.is_acquiring:
             return False
         return self.is_bound or self.containers.is_initialized or bool(self.lease_use.init)
+
+    @property
+    def has_released_early(self) -> bool:
+        """True if the pod runs on without needing its leases: after init containers, main containers or readiness."""
+        return self.lease_use.has_released or (self.requested.releases_after_main and bool(self.lingering))
 
     def records_release(self, ref: ObjectRef, uid: str, token: int) -> bool:
         """Return whether the pod records the release of the lease that has this object, pod uid and token.
@@ -372,6 +382,7 @@ class Pod:
             has_stopped=pod.has_stopped,
             grace_ms=pod.grace_ms,
             is_expiring=is_expiring(pod),
+            stop_reason=pod.annotations.get(STOPPED, ""),
         )
 
 

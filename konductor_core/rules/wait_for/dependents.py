@@ -1,8 +1,8 @@
 """Decides for whom a deleted Job still counts. Does no I/O.
 
-A *dependent* is a pod behind the scheduling gate, or a pod template, whose `wait-for` names Jobs. A Job's *outcome* is
-its last state before its deletion, which the controller stores in a WaitRecord resource. A *revision* is the object
-that stands for one pod template, such as a ReplicaSet.
+A *dependent* is a pod behind the scheduling gate, a pod template, or one run of a CronJob, whose `wait-for` names Jobs.
+A Job's *outcome* is its last state before its deletion, which the controller stores in a WaitRecord resource. A
+*revision* is the object that stands for one pod template, such as a ReplicaSet.
 
 An outcome must not count for every later pod, because `migrate` may have been the Job of the previous release or
 installation. It counts only if the Job and the dependent had the same run (`konductor.io/run`) and existed together, or
@@ -22,6 +22,7 @@ from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.schedules import scheduled_time
+from konductor_core.rules.wait_for.outcomes import Proof
 from konductor_core.rules.wait_for.records import dependent_id_of, record_key, record_spec
 from konductor_core.rules.wait_for.revisions import Revision, template_of
 from konductor_core.values.identity import ObjectRef
@@ -71,6 +72,11 @@ class Dependent(NamedTuple):
     """The name of the WaitRecord that says that a pod has met all conditions. Once it exists, no Job is needed."""
     dependent_id: str
     """The ID by which outcomes name this dependent."""
+    since_ms: int = 0
+    """For a run of a CronJob: when the CronJob's own Job of that run has last succeeded, or 0.
+
+    From then on, only Jobs that repeat the run's work are remembered.
+    """
 
     @classmethod
     def of(cls, source: Revision, created_ms: int, owner: Revision, run: str, conditions: Iterable[Condition]) -> Self:
@@ -81,6 +87,15 @@ class Dependent(NamedTuple):
         targets = tuple(dict.fromkeys(reference_of(condition, namespace) for condition in remembered))
         complete_record = record_key(owner, record_spec(remembered, namespace, run), is_complete=True)
         return cls(source, created_ms, owner, run, targets, complete_record, dependent_id_of(complete_record))
+
+    @property
+    def key(self) -> ObjectRef:
+        """What tells the dependent from all others: its source, and for a CronJob also the run."""
+        return self.source.ref._replace(key=self.run) if self.source.ref.kind == "CronJob" else self.source.ref
+
+    def proof(self, job_uids: Iterable[str]) -> Proof:
+        """Return a proof for the dependent that lists these Jobs."""
+        return Proof(self.owner.ref.kind, self.dependent_id, frozenset(job_uids), self.since_ms)
 
     def accepts_outcome(self, job: KnownJob, *, has_coexisted: bool) -> bool:
         """Return whether the outcome of an awaited Job counts for this dependent.
@@ -94,7 +109,8 @@ class Dependent(NamedTuple):
             return shares_run and has_coexisted
         if not job.observed_state.is_final:
             return False
-        # A pod or a revision never changes its run, so it is also enough that the Job has ended after its creation.
+        # A pod or a revision never changes its run, and a CronJob's run never recurs. So it is also enough that the Job
+        # has ended after its creation.
         if shares_run:
             return has_coexisted or has_ended_since(job, self.created_ms)
         # Without a shared run, a Job that has ended before the pod's wait may be that of the last release.

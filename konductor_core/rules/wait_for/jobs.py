@@ -16,8 +16,16 @@ from konductor_core.pods.annotations import ACQUIRES, PREFIX, Annotation
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.rules.repeats import time_and_work
-from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of
+from konductor_core.rules.schedules import (
+    BY_HAND,
+    FIRST_CREATED,
+    SCHEDULED,
+    cron_job_of,
+    cron_job_uid_of,
+    scheduled_time,
+)
 from konductor_core.rules.wait_for.awaited_objects import awaited_state, template_value
+from konductor_core.values.durations import SECOND
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import Json, mapping
 
@@ -34,6 +42,11 @@ class CronJobMetadata(NamedTuple):
     """The Job's name, creation time and owners, and the annotations about its scheduled time."""
     pod: Json
     """The labels and annotations of the Job's pod template."""
+
+    @property
+    def cron_job_uid(self) -> str:
+        """The uid of the Job's CronJob."""
+        return cron_job_uid_of(self.job)
 
     def run_and_attempt_group(self, cron_job: Json | None, others: Iterable[Self]) -> tuple[str, str]:
         """Return the run that the webhook gives to the Job's pods, and the name that all attempts of the Job share.
@@ -85,6 +98,15 @@ class SeenJob(NamedTuple):
         return cls(
             known, Job.progress_of(job), selector, needs_pods, _cron_job_metadata(job) if known.cron_job else None
         )
+
+    def is_repeat_after(self, moment_ms: int) -> bool:
+        """Return whether the Job was created after a moment, and not just because its scheduled time had come."""
+        if self.known.created_ms <= moment_ms:
+            return False
+        if self.schedule is None or SCHEDULED not in self.schedule.job["annotations"]:
+            return True
+        scheduled = scheduled_time(self.schedule.job, None)
+        return isinstance(scheduled, str) or scheduled.timestamp() * SECOND <= moment_ms
 
     def unfinished(self) -> Self:
         """Return a copy without the Job's end, for a Job that is first seen while it is being deleted.

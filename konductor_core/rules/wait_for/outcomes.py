@@ -123,7 +123,7 @@ class JobOutcome(NamedTuple):
 
 
 class Proof(NamedTuple):
-    """Says which outcomes count for the owner of its WaitRecord: a workload, a revision or a pod."""
+    """Says which outcomes count for the owner of its WaitRecord: a workload, a CronJob, a revision or a pod."""
 
     kind: str
     """The owner's kind, with which the owner is found again after a restore from a backup."""
@@ -131,15 +131,21 @@ class Proof(NamedTuple):
     """The ID by which outcomes name the owner. They do not use the owner's uid, which a restore would change."""
     jobs: frozenset[str] = frozenset()
     """The uids of earlier Jobs whose outcomes count, although they may not list `dependent_id`."""
+    since_ms: int = 0
+    """For a run of a CronJob: when the CronJob's own Job of that run had last succeeded, or 0."""
 
     @classmethod
     def of(cls, stored: Json) -> Self:
         """Parse a WaitRecord's `spec.proof`."""
-        return cls(stored["kind"], stored["witness"], _interned_set(stored.get("jobs", ())))
+        jobs = _interned_set(stored.get("jobs", ()))
+        return cls(stored["kind"], stored["witness"], jobs, moment_ms(stored.get("since")))
 
     def stored(self) -> dict[str, object]:
         """Return the proof as a WaitRecord's `spec.proof`."""
-        return {"kind": self.kind, "witness": self.dependent_id, "jobs": sorted(self.jobs)}
+        stored: dict[str, object] = {"kind": self.kind, "witness": self.dependent_id, "jobs": sorted(self.jobs)}
+        if self.since_ms:
+            stored["since"] = rfc3339(self.since_ms)
+        return stored
 
     def covers(self, outcome: JobOutcome) -> bool:
         """Return whether an outcome counts for the proof's owner."""

@@ -3,14 +3,14 @@
 A *revision* is one version of a workload's pod template, such as a ReplicaSet. There are four sorts of record:
 
 - A *complete* record says that a pod of its revision has met all its conditions, so later pods need no Job. Only the
-  record's name shows that it is complete, because release 0.4.0 goes by the name alone.
+  record's name shows that it is complete, because a record of stored format 6 has no other mark.
 - Any other record with conditions in `spec.passed` says only that the revision has passed those Jobs. Such a record was
-  restored from a backup, or written by release 0.5.0.
+  restored from a backup, or is of stored format 7.
 - An *outcome* has the last state of a Job.
 - A *proof* says which outcomes count for its owner.
 
-Outcomes and proofs list no passed conditions, so earlier releases of Konductor ignore them. A *dependent* is a gated
-pod or a pod template that awaits Jobs. A *run* is the annotation `konductor.io/run`, such as an app's version.
+Outcomes and proofs list no passed conditions. A *dependent* is a gated pod or a pod template that awaits Jobs.
+A *run* is the annotation `konductor.io/run`, such as an app's version.
 """
 
 import json
@@ -112,6 +112,11 @@ class WaitRecord(NamedTuple):
         owner = self.owner or RevisionRef(self.key, "")
         return Revision(owner.ref, owner.owner_uid, self.workload_uid)
 
+    @property
+    def cron_job_uid(self) -> str:
+        """The uid of the CronJob that owns this proof. Empty for any other record."""
+        return self.owner.owner_uid if self.proof and self.owner and self.owner.ref.kind == "CronJob" else ""
+
     def listed(self, conditions: Iterable[Condition]) -> frozenset[Condition]:
         """Return those of a pod's conditions that the record lists as passed."""
         home = self.home or self.key.namespace
@@ -120,7 +125,7 @@ class WaitRecord(NamedTuple):
     def listed_elsewhere(self, conditions: Collection[Condition]) -> frozenset[Condition]:
         """Return the pod's conditions that the record lists under the namespace from which it was restored.
 
-        Records of releases 0.4.0 and 0.5.0 have no `home`. Restored from `shop` into `shop-copy`, such a record still
+        Records of stored formats 6 and 7 have no `home`. Restored from `shop` into `shop-copy`, such a record still
         lists `shop/job/migrate`. If the entries that match none of the pod's conditions all have one namespace, that
         namespace is taken for the former home.
 
@@ -187,5 +192,5 @@ def dependent_id_of(complete_record: ObjectRef) -> str:
 def outcome_key(namespace: str, job: KnownJob) -> ObjectRef:
     """Return the name of a Job's outcome. It hashes the uid, so that an earlier Job cannot overwrite a namesake's."""
     digest = sha256(job.uid.encode()).hexdigest()[:16]
-    # Without the prefix, 0.5.0 would give a restored outcome to the next Job of that name.
+    # The prefix sets the name apart from that of a workload's record. Stored outcomes are found by this name.
     return ObjectRef(KIND, namespace, f"outcome.{job.name[:200].rstrip('.')}-{digest}")

@@ -117,7 +117,11 @@ def template_of(kind: str, body: Json) -> KubePod:
     """Return the pod template of a revision or a workload. A pod is its own template."""
     if kind == "Pod":
         return KubePod(body)
-    workload = mapping(body, "data") if kind == "ControllerRevision" else body
+    workload = body
+    if kind == "ControllerRevision":
+        workload = mapping(body, "data")
+    elif kind == "CronJob":
+        workload = mapping(mapping(body, "spec"), "jobTemplate")
     return KubePod(mapping(mapping(workload, "spec"), "template"))
 
 

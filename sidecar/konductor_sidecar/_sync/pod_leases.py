@@ -33,7 +33,7 @@ from konductor_core.values.process import owner
 from konductor_sidecar import hand_over
 from konductor_sidecar.init_end import INIT_ENDED
 from konductor_sidecar.limits import all_in_time, in_time
-from konductor_sidecar.volume import HELD, LOST, RELEASED, Grant, Volume, as_grant, boot_ms, expiry_ms
+from konductor_sidecar.volume import HELD, LOST, RELEASED, UNKNOWN, Grant, Volume, as_grant, boot_ms, expiry_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -64,7 +64,7 @@ GONE_TIMEOUT: Final = 0.5
 
 
 class HeldLease:
-    """One lease of the pod, with its state: `HELD`, `LOST` or `RELEASED`."""
+    """One lease of the pod, with its state: `HELD`, `UNKNOWN`, `LOST` or `RELEASED`."""
 
     __slots__ = ("checked_ms", "grant", "lease", "renewing", "state")
 
@@ -114,7 +114,7 @@ class PodLeases:
         self._unreported: list[tuple[Grant, str]] = []
         """Losses that are still to be reported to Redis, with their reasons."""
         self.is_loss_final = False
-        """True if `on_lost` stops the app, so that a lease that has outlasted an outage still counts as lost."""
+        """True if `on_lost` signals the app. A lease is then lost once its TTL has passed, even if Redis has it."""
         self.takes_offers = False
         """True if the keeper was started before the acquire container, which hands its grants over."""
         self.app_has_exited = False
@@ -146,6 +146,11 @@ class PodLeases:
     def _is_release_due(self) -> bool:
         """True if the pod has acquired only for init containers, and those have succeeded."""
         return self.releases_after_init and self.volume.has(INIT_ENDED)
+
+    @property
+    def _is_work_done(self) -> bool:
+        """True if no container needs the pod's leases any more, although the pod goes on."""
+        return self.app_has_exited or self._is_release_due
 
     @property
     def interval(self) -> float:
@@ -221,7 +226,8 @@ class PodLeases:
         container has relied on it.
         """
         # An earlier keeper has recorded the loss, in its list of grants or in the state file that the app reads.
-        was_lost = grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started"))
+        is_shown_lost = grant.shown and self.volume.state(grant) in {LOST, UNKNOWN}
+        was_lost = grant.lost or (is_shown_lost and self.volume.has("started"))
         if was_lost:
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
@@ -273,7 +279,7 @@ class PodLeases:
         """Acquire an ended lease anew. Return the new grant, and the seconds until it expires."""
         message(f"{grant.object}: the lease ended before the pod's own containers started; acquiring it again")
         ttl = grant.ttl_ms / 1000 or None
-        lease = self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder)
+        lease = self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder, renew=False)
         grant = as_grant(grant.object, lease)
         self.volume.show(grant, HELD)
         return grant, lease.expires_in
@@ -302,16 +308,19 @@ class PodLeases:
             self.save()
         self._show_presence()
 
-        # Report each loss to Redis, unless Redis turns out to have the lease still.
-        for grant, reason in list(self._unreported):
-            with suppress(KonductorError, TimeoutError):  # the next check tries again
-                if not self._resume(grant, reason):
-                    self._report(grant, reason)
+        self.settle_losses()
 
         # Forget the oldest of the lost leases that were acquired through the API.
         lost = [entry for entry in self.entries if entry.state == LOST and not entry.grant.shown]
         for held in lost[:-MAX_LOST]:
             self.entries.remove(held)
+
+    def settle_losses(self) -> None:
+        """Report each loss to Redis, unless Redis turns out to have the lease still."""
+        for grant, reason in list(self._unreported):
+            with suppress(KonductorError, TimeoutError):  # the next check tries again
+                if self._is_work_done or not self._resume(grant, reason):
+                    self._report(grant, reason)
 
     def note_expiries(self) -> None:
         """Mark the leases as lost that their containers have not renewed in time. `on_lost` is not called for them."""
@@ -363,45 +372,80 @@ class PodLeases:
     # ---- losses and releases
 
     def _note_lost(self, held: HeldLease, lease: Lease) -> None:
-        """Mark a lease as lost, queue its report for the next check, and call `on_lost`."""
+        """Mark a lease as lost and call `on_lost`, or mark it as unknown if Redis has not answered.
+
+        The next check asks Redis, and reports the loss.
+        """
         if held.state != HELD or self._is_release_due:  # no container relies on the lease any more
             return
         reason = lease.reason or ENDED
-        held.state = LOST
+        is_certain = reason == ENDED or self.is_loss_final  # with `ENDED`, Redis itself has said that the lease is gone
+        held.state = LOST if is_certain else UNKNOWN
         self._unreported.append((held.grant, reason))
-        if held.grant.shown:
-            with suppress(OSError):
-                self.volume.show_state(held.grant, LOST)
+        self._show_state(held.grant, held.state)
         self.save()
         self.wake()
-        self._on_lost(held.grant, reason)
+        if is_certain:
+            self._on_lost(held.grant, reason)
+        else:
+            message(f"{held.grant.object}: the lease of {held.grant.holder} is in doubt until Redis answers: {reason}")
+
+    def _show_state(self, grant: Grant, state: str) -> None:
+        if grant.shown:
+            with suppress(OSError):
+                self.volume.show_state(grant, state)
+
+    def _entries_of(self, grant: Grant) -> list[HeldLease]:
+        """Return the entries of a grant that are no longer held."""
+        same_lease = (grant.object, grant.token)
+        return [
+            held for held in self.entries if (held.grant.object, held.grant.token) == same_lease and held.state != HELD
+        ]
+
+    def _is_in_doubt(self, grant: Grant) -> bool:
+        """Return whether a grant's state is `UNKNOWN`, which an earlier keeper may have written."""
+        if grant.shown:
+            return self.volume.state(grant) == UNKNOWN
+        return any(held.state == UNKNOWN for held in self._entries_of(grant))
+
+    def _end_doubt(self, grant: Grant, state: str) -> None:
+        """Give a grant whose state was `UNKNOWN` its final state."""
+        for held in self._entries_of(grant):
+            held.state = state
+        self._show_state(grant, state)
 
     def _resume(self, grant: Grant, reason: str) -> bool:
         """Keep a lost lease again if Redis still has it, and return whether it does.
 
-        During an outage, the keeper counts a lease as lost when it cannot renew in time. If Redis still has the lease
-        afterwards, no other holder has had it, and the app may still run. If `on_lost` has stopped the app, the loss is
-        reported nevertheless.
+        If Redis still has a lease after an outage, no other holder has had it, and the app may still run. If `on_lost`
+        has signalled the app, the loss is reported nevertheless.
+
+        Raises `NotFound` while the object of an annotation is missing, because the controller may still restore it with
+        this lease. A release would now keep the lease out of that restore, and the next holder would start beside the
+        app.
         """
-        if not grant.shown or reason == ENDED:  # with `ENDED`, Redis itself has said that the lease is gone
+        if reason == ENDED or (self.is_loss_final and not grant.shown):
             return False
         handle = self._handle(grant.object)
         try:
             renewed = self._renew(grant)
-        except (LeaseLost, NotFound):
+        except (LeaseLost, NotFound) as error:
+            if isinstance(error, NotFound) and grant.shown:
+                raise
+            if self._is_in_doubt(grant):
+                self._end_doubt(grant, LOST)
+                self._on_lost(grant, reason)
             return False
         if self.is_loss_final:
             detail = lost_detail(reason, self._pod_uid)
             in_time(CALL_TIMEOUT, partial(handle.report_lost, grant.holder, grant.token, detail))
         else:
-            with suppress(OSError):
-                self.volume.show_state(grant, HELD)
-        lost_entries = [
-            entry for entry in self.entries if (entry.grant.object, entry.grant.token) == (grant.object, grant.token)
-        ]
+            self._show_state(grant, HELD)
+        lost_entries = self._entries_of(grant)
         # Keep this order. A signal can stop the keeper between any two lines, and the lease must then be in `held`
         # or in `_unreported`. Otherwise `release_all` skips it, because the volume has it as lost.
-        self._keep(grant._replace(lost=False), renewed.expires_in)
+        if not any((held.grant.object, held.grant.token) == (grant.object, grant.token) for held in self.held):
+            self._keep(grant._replace(lost=False), renewed.expires_in)  # else a container has just acquired it again
         self._unreported.remove((grant, reason))
         self.entries = [entry for entry in self.entries if entry not in lost_entries]
         self.save()
@@ -419,20 +463,24 @@ class PodLeases:
     def _write_loss(self, grant: Grant, reason: str) -> None:
         """Release a lost lease, and record its loss in Redis.
 
-        The release is needed because a renewal may have reached Redis after the keeper gave the lease up.
+        The release is needed because a renewal may have reached Redis after the keeper gave the lease up. A lease in
+        doubt was not lost if Redis still had it, or if the controller may have released it after the pod's work.
         """
         handle = self._handle(grant.object)
-        handle.release(grant.holder, grant.token)
+        outcome = handle.release(grant.holder, grant.token)
+        if self._is_in_doubt(grant):
+            is_lost = outcome.was_lost and not self._is_work_done
+            self._end_doubt(grant, LOST if is_lost else RELEASED)
+            if not is_lost:
+                return
         handle.report_lost(grant.holder, grant.token, lost_detail(reason, self._pod_uid))
 
     def release(self, held: HeldLease) -> Released:
         """Release a lease and return the outcome. Raises `Unavailable`."""
         outcome = held.lease.release()
         held.state = LOST if outcome.was_lost and not self._is_release_due else RELEASED
-        if held.grant.shown:
-            with suppress(OSError):
-                self.volume.show_state(held.grant, held.state)
-        elif held.state == RELEASED:
+        self._show_state(held.grant, held.state)
+        if held.state == RELEASED and not held.grant.shown:
             self.entries.remove(held)
         self.save()
         return outcome
@@ -497,7 +545,5 @@ class PodLeases:
     def _give_up(self, grant: Grant) -> Released:
         """Release a lease that was not taken over yet."""
         outcome = self._handle(grant.object).release(grant.holder, grant.token)
-        if grant.shown:
-            with suppress(OSError):
-                self.volume.show_state(grant, RELEASED)
+        self._show_state(grant, RELEASED)
         return outcome

@@ -86,13 +86,13 @@ class LeaseVerbs:
 
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:
         ttl = body.ttl()
-        held = self._find(ref, body)
+        held = await self._find(ref, body)
         body.done()
         await self._pod_leases.renew(held, ttl)
         return self._describe(held)
 
     async def _release(self, ref: ObjectRef, body: Body) -> Document:
-        held = self._find(ref, body)
+        held = await self._find(ref, body)
         body.done()
         outcome = await self._pod_leases.release(held)
         if outcome.was_lost:
@@ -131,7 +131,7 @@ class LeaseVerbs:
         holder = body.text("holder")
         token = body.whole("token")
         try:
-            held = self._find(ref, body)
+            held = await self._find(ref, body)
         except NotHolder:
             if holder is None:
                 raise
@@ -143,7 +143,7 @@ class LeaseVerbs:
 
     async def _fail(self, ref: ObjectRef, body: Body) -> Document:
         reason = check_text(body.text("reason") or "", "reason")
-        held = self._find(ref, body)
+        held = await self._find(ref, body)
         body.done()
         await self._pod_leases.finish(held, lambda run: run.fail(reason))
         return ref.to_dict() | {"phase": "Pending", "failedBy": held.grant.holder}
@@ -154,11 +154,12 @@ class LeaseVerbs:
         done = await handle(self._k, ref).wait(timeout)
         return ref.to_dict() | {"phase": "Done", "executor": done.executor}
 
-    def _find(self, ref: ObjectRef, body: Body) -> AsyncHeldLease:
+    async def _find(self, ref: ObjectRef, body: Body) -> AsyncHeldLease:
         """Return the lease that a request names by `holder` or `token`, or the only one of the object.
 
-        Raises `InvalidInput` if several match, `NotHolder` if none does.
+        Raises `InvalidInput` if several match, `NotHolder` if none does, and `Unavailable` if a lease is in doubt.
         """
+        await self._pod_leases.settle_doubts(ref.id)
         holder = self._pod_leases.holder(ref.id, body.text("holder"))
         token = body.whole("token")
         matches = [

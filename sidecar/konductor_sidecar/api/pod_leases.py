@@ -6,13 +6,14 @@ saves for its own restart. A grant is `shown`, as files for the app, only if the
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from konductor_core.errors import KonductorError, LeaseLost
+from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_sidecar._async.pod_leases import AsyncHeldLease, AsyncPodLeases
-from konductor_sidecar.volume import HELD, LOST, RELEASED, as_grant, expiry_ms
+from konductor_sidecar.volume import HELD, LOST, RELEASED, UNKNOWN, as_grant, expiry_ms
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -29,6 +30,26 @@ T = TypeVar("T")
 class ApiPodLeases(AsyncPodLeases):
     """All leases of the pod: those of its annotations, and those acquired through the API."""
 
+    @cached_property
+    def _settling(self) -> asyncio.Lock:
+        return asyncio.Lock()
+
+    async def settle_losses(self) -> None:
+        """Ask Redis about the leases in doubt, and report losses. The keeper's check and requests take turns."""
+        async with self._settling:
+            await super().settle_losses()
+
+    async def settle_doubts(self, target: str) -> None:
+        """Find out whether the pod still has its leases of `target` after an outage. Raises `Unavailable`."""
+
+        def is_in_doubt() -> bool:
+            return any((held.grant.object, held.state) == (target, UNKNOWN) for held in self.entries)
+
+        if is_in_doubt():
+            await self.settle_losses()
+        if is_in_doubt():
+            raise Unavailable(f"Redis has not said yet whether this pod still has {target}", hint="try again")
+
     async def acquire(
         self,
         target: str,
@@ -43,6 +64,8 @@ class ApiPodLeases(AsyncPodLeases):
         `renew` says whether the keeper renews the lease. If it is None, a new lease is renewed, and a lease that the
         holder already has keeps its setting. `ask` has further arguments for the library's `take`.
         """
+        with suppress(Unavailable):  # the acquire itself waits for Redis
+            await self.settle_doubts(target)
         existing = self.find(target, self.holder(target, holder))
         held = AsyncHeldLease(renewing=existing is None and renew is not False)
         note_lost = partial(self._note_lost, held) if existing is None else None

@@ -90,7 +90,7 @@ def test_top_has_the_namespaces_in_the_line_of_the_object(host: Cli) -> None:
 
 def test_a_forced_release_names_the_namespace_of_the_deployment(host: Cli) -> None:
     said = host("semaphore", "force-release", "db", f"@team-a/{SHOP}").err
-    assert said.startswith("deployment/shop of namespace team-a holds semaphore/db")
+    assert said.splitlines()[-1].startswith("deployment/shop of namespace team-a holds semaphore/db")
 
 
 def test_the_remedy_for_the_cap_lets_the_waiter_go(host: Cli) -> None:

@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.flows.maintenance.restore import restore
 from tests.cli.conftest import cli_on
 from tests.cli.execution.commands import HOLD, gone, hold, hold_back_renewals, noted, started, witness
+from tests.lua.restoring import remains
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -46,6 +48,21 @@ def test_the_lease_is_renewed_as_long_as_the_command_runs(s: Cli) -> None:
     assert s.k.semaphore("s").status().holders[0].token == token
     assert running.end(signal.SIGTERM).code == 7
     assert noted(log)[-1] == "SIGTERM"
+
+
+def test_a_command_keeps_its_lease_through_a_loss_of_data_and_a_late_restore(s: Cli, own: Server) -> None:
+    s.k.semaphore("s").define(1, ttl="15s")
+    running, log, _ = hold(s)
+    status = s.k.semaphore("s").status()
+    with own.client() as admin:
+        admin.flushall()
+        admin.config_resetstat()
+        until(lambda: admin.info("commandstats").get("cmdstat_fcall", {}).get("calls", 0) >= 2, "renewals are repeated")
+    s.k.driver.run(restore(s.k.semaphore("s")._keys, status.spec, {}, "cli", remains(status)))
+    until(lambda: s.k.semaphore("s").status().counters["renewals"] >= 1, "it was renewed")
+    assert s.k.semaphore("s").status().holders[0].token == status.holders[0].token
+    assert "SIGTERM" not in noted(log)
+    assert running.end(signal.SIGTERM).code == 7
 
 
 def test_a_command_whose_lease_was_force_released_may_clean_up(s: Cli) -> None:

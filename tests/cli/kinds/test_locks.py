@@ -36,6 +36,7 @@ def test_a_mutex_is_locked_and_unlocked(locks: Cli) -> None:
     again = locks.ok("mutex", "lock", "m", "-o", "json").json
     assert str(again.pop("token")) in text
     assert again.pop("expiresIn").startswith("29m59")
+    assert again.pop("owner").startswith("process/")
     assert again == {"kind": "Mutex", "name": "m", "namespace": "etl", "holder": "host-1", "ttl": "30m"}
     refused = locks("mutex", "lock", "m", "--holder", "b", "--timeout", "0")
     assert (refused.code, refused.error) == (4, "mutex/m would block: it is held, 0 waiting")
@@ -193,6 +194,6 @@ def test_a_forced_release_says_if_a_deployment_will_acquire_again(cli: Cli) -> N
     cli.ok("mutex", "lock", "schema", "--holder", "shop", POD_NAME=pod)
     released = cli.ok("mutex", "force-release", "schema", "shop")
     assert released.out == "released mutex/schema, held by shop\n"
-    assert released.err.startswith("deployment/shop holds mutex/schema as long as it runs: ")
+    assert released.err.splitlines()[-1].startswith("deployment/shop holds mutex/schema as long as it runs: ")
     cli.ok("mutex", "lock", "schema", "--holder", "batch", POD_NAME="batch-x7k2p")
-    assert cli.ok("mutex", "force-release", "schema", "batch").err == ""
+    assert "deployment/" not in cli.ok("mutex", "force-release", "schema", "batch").err

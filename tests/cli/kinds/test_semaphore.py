@@ -2,6 +2,10 @@
 
 import pytest
 
+from konductor_core.flows.acquisition import permits
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind
+from konductor_core.values.process import Owner
 from tests.cli.running import Cli
 
 
@@ -42,6 +46,7 @@ def test_acquire_prints_the_grant(sem: Cli) -> None:
     grant = sem.ok("semaphore", "acquire", "s", "-o", "json", "--holder", "other").json
     assert isinstance(grant.pop("token"), int)
     assert grant.pop("expiresIn").startswith("29m59")
+    assert grant.pop("owner").startswith("process/")
     assert grant == {
         "kind": "Semaphore",
         "name": "s",
@@ -190,6 +195,16 @@ def test_force_release_ends_the_lease_of_another_holder(sem: Cli) -> None:
     assert sem.ok("semaphore", "force-release", "s", "stuck").out == "released semaphore/s, held by stuck\n"
     assert sem("semaphore", "force-release", "s", "--holder", "stuck").code == 4
     assert sem("semaphore", "force-release", "s").code == 64
+
+
+@pytest.mark.parametrize("command", [("force-release", "s", "load-1"), ("reset", "s")], ids=" ".join)
+@pytest.mark.parametrize("client", ["", "program"], ids=["annotation", "program"])
+def test_taking_a_lock_away_says_which_pods_are_stopped(sem: Cli, command, client) -> None:
+    keys = ObjectKeys(sem.k.namespace, Kind.SEMAPHORE, "s")
+    request = permits.AcquireRequest((keys,), (1,), "load-1", Owner("load-1", "uid"), client=client)
+    sem.k.driver.run(permits.acquire(request, 0))
+    said = sem.ok("semaphore", *command).err
+    assert ("Konductor stops pod load-1 if it holds the lock by an annotation" in said) == (not client)
 
 
 def test_the_history_names_who_ended_the_leases_of_others(sem: Cli) -> None:

@@ -7,7 +7,7 @@ from koncli.output.failures import for_each, report, wants_traceback
 from koncli.output.formats import Output
 from konductor_core import Konductor, Unreadable
 from konductor_core.models import MutexStatus
-from konductor_core.values.legacy import last_error
+from konductor_core.values.termination_messages import last_error
 from konductor_sidecar import cli as sidecar
 
 

@@ -15,9 +15,9 @@ from konductor_core.models import (
     WaitGroupSpec,
     WaitGroupStatus,
 )
+from konductor_core.models.failures import failure_facts
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubePod
-from konductor_core.values.legacy import failure_facts
 
 T0 = datetime(2024, 12, 14, 22, 30, tzinfo=UTC)
 MINUTE = 28903590

@@ -7,10 +7,23 @@ import pytest
 
 from koncli.rerun.jobs import PipelineJob, time_of, trial_pod
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import DONE_INDEXES, WORK
+from konductor_core.pods.annotations import DONE_INDEXES, KEEPER, WORK
 from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED
-from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
-from tests.cli.rerun.given import MINUTE, T0, body_of, cron_job_of, failure_of, job_of, ms, ref, spec_of, stamp
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, KubePod
+from tests.cli.rerun.given import (
+    MINUTE,
+    T0,
+    body_of,
+    cron_job_of,
+    ended,
+    failure_of,
+    job_of,
+    ms,
+    pod_of,
+    ref,
+    spec_of,
+    stamp,
+)
 
 ADDED = {"job-name": "j", JOB_NAME: "j", "controller-uid": "old", JOB_UID: "old"}
 BY_INDEX = f"a/$(annotation:{JOB_INDEX})"
@@ -223,3 +236,25 @@ def test_a_trial_pod_is_what_the_job_controller_would_make(indexes, of_index, ho
         },
         "spec": {**spec["template"]["spec"], **hostname},
     }
+
+
+def exited_with_0(index=None, *, is_signalled=False):
+    keeper = ended(KEEPER, 0, message="LeaseLost: sent TERM" if is_signalled else None, restartPolicy="Always")
+    return pod_of(keeper, main=ended("main", 0), phase="Succeeded", index=index, name=f"p-{index}-{is_signalled}")
+
+
+def complete(spec, pods, succeeded, done=""):
+    body = body_of("j", spec, "Complete", done=done)
+    body["status"]["succeeded"] = succeeded
+    return PipelineJob(body, None, [KubePod(pod) for pod in pods])
+
+
+def test_a_job_that_counts_a_signalled_pod_as_its_success_is_due():
+    job = complete(spec_of(), [exited_with_0(is_signalled=True)], 1)
+    assert (job.is_due, job.reason) == (True, "its pod was stopped (LeaseLost)")
+    assert not complete(spec_of(), [exited_with_0(is_signalled=True), exited_with_0()], 1).is_due
+
+
+def test_only_the_index_of_a_signalled_pod_is_repeated():
+    job = complete(spec_of(indexes=2), [exited_with_0(0), exited_with_0(1, is_signalled=True)], 2, done="0-1")
+    assert (job.is_due, job.complete_indexes) == (True, {0})

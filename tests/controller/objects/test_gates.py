@@ -133,6 +133,16 @@ async def test_a_dependency_cycle_is_reported_until_it_is_broken(any_server: Ser
         await stage.shown("b", G, phase="Open")
 
 
+async def test_a_gate_that_waits_for_a_failure_is_in_no_cycle(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage, stage.controller():
+        await gate(stage, "a", on("Gate/b"))
+        await gate(stage, "b", on("Gate/a"))
+        await is_ready(stage, "a", "False", "Cycle")
+        await gate(stage, "b", {"type": "Gate", "name": "a", "state": "Failed"})
+        for name in "ab":
+            await is_ready(stage, name, "True", "Applied")
+
+
 async def test_a_manual_override_opens_a_gate_in_a_cycle(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await gate(stage, "a", on("Gate/b"))

@@ -9,13 +9,15 @@ import pytest
 
 from konductor_core.controller.datastore import store
 from konductor_core.controller.objects import reconcile
-from konductor_core.controller.objects.restore import recover_keyed
-from konductor_core.errors import LeaseLost, NotFound, WouldBlock
+from konductor_core.controller.objects.recovered_state import recover_keyed
+from konductor_core.errors import AlreadyDone, LeaseLost, NotFound, WouldBlock
 from konductor_core.models import MutexSpec
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.durations import DAY
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.stage import Stage, eventually, paced, wipe
+from tests.support.clocks import AgeingClock
 from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
@@ -114,6 +116,49 @@ async def test_an_object_with_unlisted_holders_grants_nothing_until_their_leases
         assert await lease.release() == "released"
         with pytest.raises(LeaseLost):
             await leases[1].renew()
+
+
+@pytest.mark.parametrize("is_mirror", [False, True])
+async def test_a_finished_key_of_a_once_lasts_also_after_a_restore(any_server: Server, caplog, is_mirror) -> None:
+    async with Stage(any_server.url) as stage:
+        async with stage.controller():
+            if is_mirror:
+                await stage.konductor.once("bill").define(keyed=True)
+            else:
+                await stage.api.apply(Kind.ONCE, "bill", {"keyed": True})
+            await stage.shown("bill", Kind.ONCE, keysTotal=0)
+            await (await stage.konductor.once("bill", key="acme").begin()).complete()
+            await stage.shown("bill", Kind.ONCE, phase="Done")
+        assert "keyTTL" not in stage.api.status(Kind.ONCE, "bill")
+        wipe(any_server)
+        async with stage.controller():
+            await eventually(lambda: "restored 1 of its objects" in caplog.text, "it is back")
+        with any_server.client() as admin:
+            AgeingClock(admin).advance(365 * DAY)
+        with pytest.raises(AlreadyDone):
+            await stage.konductor.once("bill", key="acme").begin(timeout=0)
+
+
+async def test_the_key_ttl_that_an_earlier_controller_has_stored_for_a_resource_is_removed(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage:
+        async with stage.controller():
+            await stage.api.apply(M, "env", {"keyed": True, "onConflict": "KeepNewest"})
+            await stage.shown("env", M, keysTotal=0)
+        mutex = stage.konductor.mutex("env")
+        await mutex.define(keyed=True, on_conflict="KeepNewest", key_ttl="1h", owner=(await mutex.status()).owner)
+        await (await stage.konductor.mutex("env", key="production").lock()).release()
+        async with stage.controller():
+            await stage.shown("env", M, keysTotal=1)
+        with any_server.client() as admin:
+            AgeingClock(admin).advance(365 * DAY)
+        assert (await stage.konductor.mutex("env", key="production").status()).newest
+
+
+@pytest.mark.parametrize("policy, is_reported", [("KeepNewest", True), ("Queue", False)])
+def test_a_restore_reports_the_lasting_keys_that_the_status_has_not_listed(policy, is_reported) -> None:
+    status = {"epoch": "1", "createdAt": "2026-12-17T00:00:00Z", "keysTotal": 3, "keys": [{"key": "a"}]}
+    _, losses = recover_keyed(status, MutexSpec(keyed=True, on_conflict=policy))
+    assert losses == ("2 of its 3 keys, which its status did not list, are lost" if is_reported else "")
 
 
 def test_a_longest_ttl_without_an_end_pauses_an_object_for_years() -> None:

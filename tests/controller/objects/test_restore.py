@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core import AsyncKonductor
-from konductor_core.controller.objects.restore import INTERVAL, recover
+from konductor_core.controller.objects.recovered_state import recover
+from konductor_core.controller.objects.restore import INTERVAL
 from konductor_core.flows.acquisition.leases import RETRY
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind

@@ -66,9 +66,5 @@ async def test_no_operation_touches_the_user_of_another(fresh_server, mark):
             await users.set_hosts("etl", ["warehouse"])
             with pytest.raises(NamesTaken, match=r"konductor-etl and konductor-etl\.db0: delete or rename one"):
                 await users.create("etl", "ours")
-            assert (await users.hosts(), await users.sends_scripts("etl"), await users.makers()) == (
-                set(),
-                False,
-                set(),
-            )
+            assert (await users.hosts(), await users.makers()) == (set(), set())
         assert admin.acl_list() == before

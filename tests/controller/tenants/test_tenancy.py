@@ -12,7 +12,6 @@ import redis
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.controller.datastore.usage import KEYS_AT_ONCE
-from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
@@ -217,29 +216,20 @@ async def take(k: AsyncKonductor) -> None:
     await (await k.semaphore("s").acquire(holder="waiting")).release()
 
 
-async def test_script_rights_stay_until_the_administrator_ends_them_or_gives_them_back(guarded):
-    async def granted(choice):
-        async with stage.controller(script_rights=ScriptRights.parse(choice)) as controller:
-            await eventually(lambda: len(controller.connection_secrets._logins) == len(urls), "all have their rights")
-            with guarded.client() as admin:  # as a restart without an ACL file does
-                admin.execute_command("ACL", "DELUSER", "konductor-etl")
-            await connected(stage)
-            return {name for name, url in urls.items() if sends_scripts(url)}
-
+async def test_a_stored_user_that_may_send_scripts_loses_that_right_and_keeps_its_connections(guarded):
     async with Stage(guarded.url) as stage:
-        await stage.api.add(NAMESPACES, "all")
         async with stage.controller():
-            urls = {}
-            for name in ("etl", "all"):
-                await label(stage, name)
-                urls[name] = await connected(stage, name)
-                assert not sends_scripts(urls[name])
-        with guarded.client() as admin:  # as the first release leaves it
+            await label(stage, "etl")
+            url = await connected(stage)
+            assert not sends_scripts(url)
+        with guarded.client() as admin:
             admin.execute_command("ACL", "SETUSER", "konductor-etl", "+eval", "+evalsha", "+del")
-        assert await granted("keep") == {"etl"}
-        assert await granted("none") == set()
-        assert await granted("all,") == {"all"}
-        assert await granted("all") == {"etl", "all"}
+        assert sends_scripts(url)
+        with redis.Redis.from_url(url, single_connection_client=True) as running, guarded.client() as admin:
+            running.client_setname("running")
+            async with stage.controller():
+                await eventually(lambda: not sends_scripts(url), "the right is gone")
+            assert "running" in {client["name"] for client in admin.client_list()}
 
 
 def sends_scripts(url: str) -> bool:

@@ -40,6 +40,7 @@ class Replica:
 
     async def stand_by(self):
         self._world.start(self.controller.attempt_cache)
+        self._world.start(self.controller.lease_guard)
         self._world.start(SimpleNamespace(run=self.controller._work_without_redis))
         return self
 

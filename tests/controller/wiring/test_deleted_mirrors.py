@@ -16,19 +16,6 @@ pytestmark = [pytest.mark.skipping_loop, pytest.mark.parametrize("keyed", [False
 KEPT, DELETED = "semaphore/kept", "semaphore/deleted"
 
 
-@pytest.fixture(autouse=True)
-def _unwatched_deletions(world, monkeypatch):
-    """Let a deletion take effect at once in the API. The cache learns of it only from `report_deletion` or a read."""
-
-    def write_or_delete(verb, key, *arguments):
-        write(verb, key, *arguments)
-        if verb == "delete":
-            world.api.put(key, None)
-
-    write = world.api._write
-    monkeypatch.setattr(world.api, "_write", write_or_delete)
-
-
 async def mirrored(world, keyed):
     """Return a leader that has created the mirrors of two semaphores."""
     replica = await Replica(world).lead()
@@ -40,6 +27,7 @@ async def mirrored(world, keyed):
 
 
 async def report_deletion(world):
+    """The cache learns of a deletion in the API only from this, or from a read."""
     world.cache.resources.put(ref(DELETED), None)
     await world.wait(SOON)
 

@@ -32,7 +32,7 @@ def answer(libraries, words):
         case "FUNCTION", "LIST", "LIBRARYNAME", pattern, *_:
             names = [name for name in libraries if pattern in {name, "konductor_*"}]
             return [{"library_name": name, "library_code": f"#!lua name={name}\n"} for name in names]
-        case "FUNCTION", "LOAD", "REPLACE", text:
+        case "FUNCTION", "LOAD", text:
             return libraries.update({text.partition("\n")[0].removeprefix("#!lua name="): NOW})
         case "FUNCTION", "DELETE", name:
             return libraries.pop(name)
@@ -46,7 +46,7 @@ async def start(world, monkeypatch, *others):
     masters = Masters(dict.fromkeys(OWN, LONG_AGO) | libraries for libraries in others)
     monkeypatch.setattr(functions, "RedisServers", lambda *_: masters)
     world.store.driver = None
-    world.start(functions.FunctionLoader(None, world.store, world.cache))
+    world.start(functions.FunctionLoader(None, world.store, world.cache, lambda _: None))
     await world.wait(INTERVAL / 2)
     return masters
 

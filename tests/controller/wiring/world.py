@@ -25,6 +25,7 @@ from konductor_core.controller.datastore.store import RedisStore, keys_of
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.faults import ErrorReporter
+from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
 from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.watches.access import RULES
@@ -216,7 +217,7 @@ class MemoryApi(KubernetesClient):
             if expected.get(field) not in {None, present["metadata"][field]}:
                 raise Conflict(f"the {field} of {key} is another", 409)
         assert ("status" in body) == (part == "status")
-        if (verb, key.kind) == ("delete", "WaitRecord"):
+        if verb == "delete" and key.kind != "Pod":
             self.put(key, None)
         elif (changed := merged(present, DELETING if verb == "delete" else body)) != present:  # else no new version
             self.put(key, changed, watched=self.has_watch)
@@ -303,10 +304,10 @@ class World:
         key = ref(name)
         return getattr(self.k.in_namespace(key.namespace), key.kind.lower())(key.name, key=key.key or None)
 
-    def request(self, names, holder, *, pod=None, uid=None, ttl_ms=HOUR, installation="", **terms):
+    def request(self, names, holder, *, pod=None, uid=None, ttl_ms=HOUR, installation="", node="", **terms):
         """Return a request for one permit of each object, by default from the pod with the holder's name."""
         pod = holder if pod is None else pod
-        owner = Owner(pod, f"uid-{pod}" if uid is None else uid, installation=installation)
+        owner = Owner(pod, f"uid-{pod}" if uid is None else uid, node, installation=installation)
         keys = tuple(keys_of(ref(name)) for name in names.split())
         return permits.AcquireRequest(keys, (1,) * len(keys), holder, ttl_ms=ttl_ms, owner=owner, **terms)
 
@@ -333,6 +334,10 @@ class World:
         )
         parts = self.cache, self.api, self.store, self.recorder, Mock()
         return SchedulingGateController(*parts, nodes=self.nodes, conditions=self.conditions)
+
+    def stopper(self):
+        """Return a running `HolderStopper`, for a part that stops pods."""
+        return self.start(HolderStopper(self.cache, self.api, self.recorder))
 
     def start(self, part):
         self._tasks.append(asyncio.create_task(part.run()))

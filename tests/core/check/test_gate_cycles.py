@@ -19,14 +19,14 @@ def gate(name, target, form, **fields):
 def test_a_cycle_is_one_finding_and_no_warning(form, waiters):
     report = checked(gate("a", "b", BY_KIND), gate("b", "a", form), gate("outside", "a", BY_KIND), *waiters)
     assert [str(finding) for finding in report.findings] == [
-        f"all.yaml:1: never: gate/a waits for gate/b, which waits for gate/a: {REMEDY}"
+        f"all.yaml:2: never: a cluster refuses gate/b: gate/b waits for gate/a, which waits for gate/b: {REMEDY}"
     ]
     assert report.warnings == ()
 
 
 def test_a_gate_may_name_itself_with_the_namespace_that_the_caller_gives():
     (finding,) = checked(gate("a", "a", BY_KIND, namespace="etl"), namespace="etl").findings
-    assert finding.text == f"gate/a waits for gate/a: {REMEDY}"
+    assert finding.text == f"a cluster refuses gate/a: gate/a waits for gate/a: {REMEDY}"
 
 
 def test_a_key_does_not_hide_a_cycle():
@@ -34,15 +34,17 @@ def test_a_key_does_not_hide_a_cycle():
     for keyed in gates:
         keyed["spec"]["keyed"] = True
     assert [finding.text for finding in checked(*gates).findings if REMEDY in finding.text] == [
-        f"gate/a waits for gate/b, which waits for gate/a: {REMEDY}"
+        f"a cluster refuses gate/b: gate/b waits for gate/a, which waits for gate/b: {REMEDY}"
     ]
 
 
-def test_a_gate_that_waits_for_the_failure_of_another_is_in_no_cycle():
-    report = checked(gate("a", "b", BY_KIND, condition="Failed"), gate("b", "a", BY_KIND))
+@pytest.mark.parametrize("form", [BY_KIND | {"condition": "Failed"}, BY_TYPE | {"state": "Failed"}])
+def test_a_gate_that_waits_for_the_failure_of_another_is_in_no_cycle(form):
+    report = checked(gate("a", "b", form), gate("b", "a", BY_TYPE))
     assert REMEDY not in str(report)
 
 
-def test_a_pod_that_opens_one_of_the_gates_breaks_their_cycle():
+def test_a_cycle_is_refused_even_if_a_pod_would_open_one_of_its_gates():
     report = checked(gate("a", "b", BY_KIND), gate("b", "a", BY_KIND), job("opener", {}, "koncli gate open a"))
-    assert report.findings == ()
+    (finding,) = report.findings
+    assert finding.text.startswith("a cluster refuses gate/b: gate/b waits for gate/a")

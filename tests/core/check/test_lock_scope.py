@@ -73,7 +73,8 @@ def test_replicas_with_init_containers_that_keep_their_lock_are_told_of_acquire_
 @pytest.mark.parametrize(
     "more, answer",
     [
-        ({}, "fine"),
+        ({}, "never"),
+        ({"acquire_for": "main"}, "fine"),
         ({"acquire_for": "a"}, "fine"),
         ({"acquire_for": "z"}, "fine"),
         ({"acquire_for": "*", "init_first": "meet"}, "fine"),
@@ -89,22 +90,23 @@ def test_two_pods_cannot_meet_in_a_container_that_their_mutex_covers(more, answe
     assert checked(MUTEX, konductor("Barrier", "b", expected=2), pair).answer == answer
 
 
-@pytest.mark.parametrize(
-    "annotations, text, remedy",
-    [
-        ({"acquire_mutex": "m"}, "runs outside mutex/m", {"acquire_for": "main"}),
-        (
-            {"arrive_barrier": "b", "wait_barrier": "b", "arrive_on": "start"},
-            "runs after the pods have met at barrier/b",
-            {"init_first": "load"},
-        ),
-    ],
-)
-def test_the_webhooks_warnings_about_the_order_of_init_containers_are_shown(annotations, text, remedy):
-    objects = MUTEX, konductor("Barrier", "b", expected=1)
-    (warning,) = checked(*objects, task("j", init("load"), **annotations)).warnings
-    assert warning.startswith(f"all.yaml:3: warning: job/j: init container load {text}")
-    assert checked(*objects, task("j", init("load"), **annotations, **remedy)).warnings == ()
+def test_the_webhooks_warning_about_the_order_of_init_containers_is_shown():
+    barrier, gang = (
+        konductor("Barrier", "b", expected=1),
+        {"arrive_barrier": "b", "wait_barrier": "b", "arrive_on": "start"},
+    )
+    (warning,) = checked(barrier, task("j", init("load"), **gang)).warnings
+    assert warning.startswith(
+        "all.yaml:2: warning: job/j: init container load runs after the pods have met at barrier/b"
+    )
+    assert checked(barrier, task("j", init("load"), **gang, init_first="load")).warnings == ()
+
+
+def test_a_semaphore_with_an_init_container_needs_acquire_for():
+    semaphore = konductor("Semaphore", "s", permits=1)
+    (finding,) = checked(semaphore, task("j", init("load"), acquire_semaphore="s")).findings
+    assert 'konductor.io/acquire-for: "load,main"' in finding.text
+    assert checked(semaphore, task("j", init("load"), acquire_semaphore="s", acquire_for="main")).answer == "fine"
 
 
 @pytest.mark.parametrize("more", [{"acquire_for": "migrat"}, {"acquire_for": "migrate", "sidecar": "false"}])

@@ -2,32 +2,10 @@
 
 import pytest
 
-from koncli.commands.check import examine
-from konductor_core.check.documents import Document
 from konductor_core.check.findings import TRIALS
 from konductor_core.check.reach import Reach
 from tests.core.check.manifests import FOLDERS, example
-
-DAY = "$(scheduled:%Y-%m-%d)"
-
-
-def thing(kind, name, **spec):
-    return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-
-
-def job(name, *command, shards=1, **annotations):
-    named = {f"konductor.io/{each.replace('_', '-')}": value for each, value in annotations.items() if value}
-    pod = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "x", "command": [*command] or ["true"]}]}
-    spec = {"template": {"metadata": {"annotations": named}, "spec": pod}, "completions": shards}
-    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": spec}
-
-
-def cron(schedule, made, **spec):
-    return {**made, "kind": "CronJob", "spec": {"schedule": schedule, "jobTemplate": {"spec": made["spec"]}, **spec}}
-
-
-def checked(*documents):
-    return examine([Document(each, "f", 1) for each in documents])
+from tests.core.check.nights import DAY, checked, cron, job, thing
 
 
 def night(extract="0 1 * * *", report="0 1 * * *", run=DAY, zone=None, **barrier):
@@ -41,8 +19,6 @@ def night(extract="0 1 * * *", report="0 1 * * *", run=DAY, zone=None, **barrier
 @pytest.mark.parametrize(
     "change,warning",
     [
-        ({"keyed": False}, "cronjob/report may start before cronjob/extract of its run has finished: set keyed: true"),
-        ({"keyed": False, "run": ""}, "set keyed: true, and give the pods a konductor.io/run"),
         ({"run": ""}, "barrier/b is keyed, and cronjob/extract names no key"),
         ({"expected": 3}, "barrier/b expects 3 arrivals, and 4 come from cronjob/extract, so it opens before the last"),
         ({"extract": "30 23 * * *"}, "in run 2026-01-01, but cronjob/extract of Wed 23:30 arrives in run 2025-12-31"),
@@ -56,11 +32,20 @@ def test_a_slip_that_can_work_gets_a_warning_and_no_finding(change, warning):
 
 
 @pytest.mark.parametrize(
+    "run,remedy", [(DAY, "set keyed: true"), ("", "set keyed: true, and give the pods a konductor.io/run")]
+)
+def test_a_job_that_waits_for_a_cron_job_at_a_barrier_without_keys_gets_a_warning(run, remedy):
+    extract = cron("@daily", job("extract", arrive_barrier="b", run=run))
+    report = checked(thing("Barrier", "b", expected=1), extract, job("report", wait_barrier="b"))
+    assert report.findings == ()
+    assert report.warnings[0].endswith(f"job/report may start before cronjob/extract of its run has finished: {remedy}")
+
+
+@pytest.mark.parametrize(
     "change",
     [
         {},
         {"quorum": 3},
-        {"keyed": False, "cyclic": True, "run": ""},
         {"report": "0 6 * * *"},
         {"report": "30 0 * * *"},
         {"report": "@weekly", "extract": "@daily"},
@@ -117,3 +102,11 @@ def test_jobs_that_wait_with_a_lock_cost_a_bounded_number_of_searches(monkeypatc
     )
     assert len(searches) < 10 + TRIALS * is_cut
     assert (len(report.findings), "so 20 more were not tried" in str(report.warnings)) == (TRIALS * is_cut, is_cut)
+
+
+@pytest.mark.parametrize("count, is_warned", [(24, False), (25, True)])
+def test_an_hourly_cron_job_gives_a_selector_all_jobs_of_the_day(count, is_warned):
+    hourly = cron("0 * * * *", job("hourly", run=DAY))
+    hourly["spec"]["jobTemplate"]["metadata"] = {"labels": {"stage": "hourly"}}
+    daily = cron("30 0 * * *", job("daily", run="$(scheduled-1h:%Y-%m-%d)", wait_for=f"job[stage=hourly]:{count}"))
+    assert ["only 24 Jobs" in str(warning) for warning in checked(hourly, daily).warnings] == [True] * is_warned

@@ -198,9 +198,9 @@ def extracts(*names, **more):
     return [labelled(job(name, **{"run": "1", **more}), stage="extract") for name in names]
 
 
-def nightly(waits_at, **spec):
-    extract = labelled(cron_job("extract", run=DAY), stage="extract")
-    report = cron_job("report", wait_for="job[stage=extract]", run=DAY)
+def nightly(waits_at, run=DAY, **spec):
+    extract = labelled(cron_job("extract", run=run), stage="extract")
+    report = cron_job("report", wait_for="job[stage=extract]", run=run)
     return [extract | {"spec": extract["spec"] | spec}, report | {"spec": report["spec"] | {"schedule": waits_at}}]
 
 
@@ -225,7 +225,11 @@ MERGE = job("merge", wait_for="job[stage=extract]:2", run="1")
         ([server("web", wait_for="job/a=Running"), job("a", TTL)], "unknown", "no new replica starts"),
         (nightly("0 2 * * *"), "unknown", ""),
         (nightly("0 0 * * 1", schedule="0 23 * * 0"), "unknown", "shift the time"),
-        (nightly("0 2 * * *", successfulJobsHistoryLimit=0), "unknown", "keep that Job for longer"),
+        (nightly("0 2 * * *", successfulJobsHistoryLimit=0), "unknown", ""),
+        (nightly("0 2 * * *", "$(scheduled:%m-%d)", successfulJobsHistoryLimit=0), "unknown", "keep that Job for"),
+        ([cron_job("report", wait_for="job/a", run=DAY), job("a", TTL, run=DAY)], "fine", ""),
+        ([cron_job("report", wait_for="job/a", run=DAY), job("a", TTL)], "fine", "the same konductor.io/run, or"),
+        ([cron_job("report", wait_for="job/a", run="1"), job("a", TTL, run="1")], "fine", "for ever: leave out ttl"),
         ([job("a", wait_for="job/b=Finished"), job("b")], "fine", ""),
         ([job("a", wait_for="job/b=Finished"), job("b", wait_for="job/a")], "never", "job/a waits for job/b"),
         (

@@ -132,13 +132,13 @@ def read_snapshot(k, **jobs):
         (
             "job[a=b]",
             selection_state({"x": job()}, "v2"),
-            "job[a=b] is not Complete (x is Running, 0/1 Jobs complete)",
+            "job[a=b] is not Complete (run v2: x is Running, 0/1 Jobs complete)",
             "describe job/x",
         ),
         (
             "job[a=b]",
             selection_state({"x": job("Failed")}, "v2"),
-            "job[a=b] is not Complete (x is Failed, 0/1 Jobs complete)",
+            "job[a=b] is not Complete (run v2: x is Failed, 0/1 Jobs complete)",
             "describe job/x",
         ),
         ("job/x=Finished", job(), "job/x is not Finished (Running, 0 completions)", "describe job/x"),

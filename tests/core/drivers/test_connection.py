@@ -12,7 +12,7 @@ import pytest
 from redis.exceptions import InvalidResponse, NoPermissionError, RedisError
 
 from konductor_core.drivers.credentials import of_server
-from konductor_core.drivers.failures import is_full
+from konductor_core.drivers.failures import NoMasterError, is_full, no_answer
 from konductor_core.drivers.options import options_of
 from konductor_core.drivers.retries import RetryBudget
 from konductor_core.drivers.thread_runtime.connection import Connection
@@ -103,6 +103,18 @@ def test_chance_does_not_use_up_the_retries_at_once(monkeypatch, chance, seconds
     monkeypatch.setattr("konductor_core.values.jitter.JITTER.random", lambda: chance)
     attempts, error = RetryBudget(5), NoPermissionError("function|load")
     assert sum(attempts.pause(error, Unavailable("x", passing=True)) for _ in range(5)) == pytest.approx(seconds)
+
+
+@pytest.mark.parametrize("seconds_left,reported", [(0.3, "is in a failover"), (3, "timed out")])
+def test_a_last_attempt_that_had_no_time_does_not_hide_the_cause(monkeypatch, seconds_left, reported):
+    monkeypatch.setattr("konductor_core.drivers.retries.boottime", lambda: now)
+    now = 0
+    attempts = RetryBudget(5)
+    for _ in range(2):
+        attempts.pause(NoMasterError([]), Unavailable("is in a failover", passing=True), seconds_left)
+    now = seconds_left
+    with pytest.raises(Unavailable, match=reported):
+        attempts.pause(no_answer(), Unavailable("timed out", passing=True, answered=False), seconds_left)
 
 
 def test_a_retry_leaves_the_programs_random_numbers_alone():

@@ -72,9 +72,12 @@ def test_defaults_are_those_of_the_contract() -> None:
 
 
 @pytest.mark.parametrize("kind, ttl", [("Mutex", "1h"), ("RWMutex", "1h"), ("Once", "168h"), ("WaitGroup", "168h")])
-def test_a_key_of_what_opens_is_kept_for_a_week_and_any_other_for_an_hour(kind: str, ttl: str) -> None:
-    assert SPECS[Kind(kind)].from_dict({"keyed": True}).to_dict()["keyTTL"] == ttl
-    assert "keyTTL" not in SPECS[Kind(kind)].from_dict({}).to_dict()
+def test_the_default_key_ttl_is_a_week_for_what_opens_or_else_an_hour_and_is_not_shown(kind: str, ttl: str) -> None:
+    default, written = (SPECS[Kind(kind)].from_dict({"keyed": True, "keyTTL": value}) for value in (None, ttl))
+    assert default.effective_key_ttl_ms == written.key_ttl_ms
+    assert "keyTTL" not in default.to_dict()
+    assert (default.keeps_keys, written.keeps_keys) == (kind == "Once", False)
+    assert SPECS[Kind(kind)].from_dict({}).effective_key_ttl_ms is None
 
 
 def test_a_spec_is_read_from_the_names_and_durations_of_a_manifest() -> None:

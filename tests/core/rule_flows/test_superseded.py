@@ -173,3 +173,9 @@ def test_a_deleted_job_whose_wait_for_names_superseded_work_is_no_failure(awaite
     with pytest.raises(StopIteration) as stop:
         next(are_superseded("etl", row.fatal_waits, lambda name: [jobs[name]] if name in jobs else []))
     assert stop.value.value == is_excused
+
+
+def test_a_job_has_succeeded_by_its_retry_if_the_stopped_pod_was_removed_while_it_ran():
+    (removed,) = tries("lost")
+    removed = replace(removed, phase="Running", gone=True)
+    assert verdict("job/j", job_body("Complete", succeeded=1), [removed]) == "Open"

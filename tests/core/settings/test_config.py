@@ -31,7 +31,7 @@ def write(env: dict[str, str], text: str) -> str:
 
 
 def test_settings_have_defaults() -> None:
-    defaults = Settings(redis_url=DEFAULT_URL, namespace="default", holder="host", holder_is_shared=True)
+    defaults = Settings(DEFAULT_URL, "default", holder="host", holder_is_shared=True, holder_is_default=True)
     assert Settings.load(None, BARE) == defaults
 
 

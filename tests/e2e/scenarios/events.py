@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e.generated_jobs import jobs
-from tests.e2e.scenarios import pods
+from tests.e2e.scenarios import network, pods
 from tests.e2e.scenarios.rest import settle
 from tests.e2e.scenarios.steps import RUN
 from tests.e2e.scenarios.timeline import Finding, Interference, Overdue, Reset, Revoked, SpecChanged, Suspended
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 MAX_HOLD: Final = 20
 """Seconds. The limit is raised again before the next holder reaches it."""
+CUT_OFF: Final = 75
+"""Seconds for which a holder cannot renew. The locks have a TTL of a minute."""
 
 
 class NoTargetError(Exception):
@@ -157,7 +159,7 @@ async def exceed_max_hold(stage: Stage) -> None:
 
 
 async def revoke_lease(stage: Stage) -> None:
-    """End a lease behind its holder's back, as an expiry does."""
+    """End a lease behind its holder's back."""
     name, lease = await _lease_of_target(stage)
     revoked = pods.named_in([lease])
     losers = {attempt for attempt in stage.apps.working if attempt.pod in revoked}
@@ -165,6 +167,32 @@ async def revoke_lease(stage: Stage) -> None:
     assert await stage.koncli("force-release", stage.scenario.lock, lease["holder"]) == 0
     if stage.scenario["on-lost"] != "continue" and not await stage.until(lambda: losers <= stage.apps.signalled):
         stage.record(Finding(1, "not-stopped", f"on-lost has not stopped {name}"))
+
+
+async def cut_off_holder(stage: Stage) -> None:
+    """Keep a working pod from Redis for longer than its TTL, as a new network policy does."""
+    await _cut_off(stage)
+    await asyncio.sleep(CUT_OFF)
+
+
+async def cut_off_node(stage: Stage) -> None:
+    """Show Redis and the API what they see of a node that is cut off: no renewal, and an evicted pod that works on.
+
+    The cluster may have only one node, so this concerns only one pod. Its app ignores the eviction's signal.
+    """
+    name = await _cut_off(stage)
+    stage.record(Interference(f"evicts {name}"))
+    await stage.api.request("DELETE", "Pod", name)
+    await asyncio.sleep(CUT_OFF)
+
+
+async def _cut_off(stage: Stage) -> str:
+    name, _ = await _lease_of_target(stage)
+    if all(attempt.pod != name for attempt in stage.apps.working):
+        raise NoTargetError
+    await network.cut_off(stage, name, CUT_OFF)
+    stage.record(f"{name} is cut off from Redis for {CUT_OFF} s")
+    return name
 
 
 async def fail_barrier(stage: Stage) -> None:

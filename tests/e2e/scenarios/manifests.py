@@ -137,13 +137,7 @@ class Manifests:
         elif scenario.hold_of(step) == "barrier":
             annotations["hold-until"] = step.ends_with.removesuffix(f"/{step.run}")
         annotations |= scenario.traits.annotations
-        if not scenario.has_sidecar(step):
-            return _without_sidecar(annotations)
-        if "acquire-for" in annotations:  # it changes the default of `on-lost`, which is tried by leaving that out
-            annotations["on-lost"] = scenario["on-lost"]
-            if scenario["on-lost"] == "delete-pod":
-                del annotations["on-lost"]
-        return annotations
+        return annotations if scenario.has_sidecar(step) else _without_sidecar(annotations)
 
 
 def _without_sidecar(annotations: dict[str, str]) -> dict[str, str]:

@@ -30,8 +30,8 @@ async def restart_redis(metrics: Metrics) -> None:
 
 
 async def lose_data(metrics: Metrics) -> None:
-    # Guarantee "The controller restores lost data": "changes since the last status (about a second) are lost"
-    # So let the controller write that status.
+    # Guarantee "The controller restores lost data": "Changes since the status are lost"
+    # So let the controller compute that status.
     await asyncio.sleep(3)
     losses = await metrics.total("konductor_data_losses_total")
     await asyncio.to_thread(lose_everything)

@@ -56,7 +56,8 @@ class Scenario:
 
     def retries(self, step: Step) -> int:
         retries = max(1, self.traits.retries) if step == self.chosen else self.traits.retries_of_others
-        if (self["event"], self["behind"], step.run) == ("eviction", "nothing", self.chosen.run):
+        is_evicted = self["event"] in {"eviction", "node-cut-off"}
+        if is_evicted and (self["behind"], step.run) == ("nothing", self.chosen.run):
             retries = max(1, retries)  # without an order, the other step may be at work, and be evicted instead
         # Guarantee "A pod without a sidecar starts only on a confirmed grant": "After `schedule-timeout` or
         # `start-timeout`, the pod is deleted if others need its permits."

@@ -72,6 +72,10 @@ _IN_ORDER: Final = {"behind": ["barrier", "gate"]}
 _APP_STARTS: Final = {"app": ["succeeds", "fails-once", "fails", "hangs"]}
 _PLAIN_RELEASE: Final = {"hold": ["none"], "early-release": ["no"]}
 _RUN_HAS_SIDECAR: Final = {"sidecar": ["all", "not-in-rivals"]}
+_EXCLUSIVE: Final = ["Queue", "Skip", "KeepNewest", "Replace", "rwmutex"]
+# With `signal`, a pod has asked to be stopped when it cannot renew.
+_OUTLASTS_SILENCE: Final = _RUN_HAS_SIDECAR | _APP_STARTS | {"on-lost": ["delete-pod", "continue"]}
+_HAS_SLOTS: Final = {"lock": ["slots"], "keyed": ["no"], "acquire-for": ["unset", "init", "all"]}
 _KEEPS_RETRYING: Final = {
     "work": ["tool"],
     "restart": ["Never"],
@@ -146,6 +150,7 @@ TABLE: Final = {
     "acquire-for": {
         "unset": Value(weight=12),
         "init": Value(annotations={"acquire-for": "work"}, works_in_init=True, needs=_RUN_HAS_SIDECAR | _PLAIN_RELEASE),
+        "default": Value(works_in_init=True, needs=_RUN_HAS_SIDECAR | {"lock": _EXCLUSIVE}, weight=2),
         "all": Value(annotations={"acquire-for": "*"}, works_in_init=True, needs=_RUN_HAS_SIDECAR),
     },
     "wait-mode": {"init": Value(), "schedule": Value(annotations={"wait-mode": "schedule", "schedule-timeout": "15s"})},
@@ -163,9 +168,9 @@ TABLE: Final = {
     "last-try": {"unsaid": Value(weight=3), "said": Value(needs=_KEEPS_RETRYING)},  # by the tool, on each pod
     "arrive-on": {"success": Value(weight=3), "completion": Value(needs=_IN_ORDER), "start": Value(needs=_IN_ORDER)},
     "on-lost": {
-        "continue": Value(),
+        "delete-pod": Value(),
         "signal": Value(annotations={"on-lost": "signal"}),
-        "delete-pod": Value(annotations={"on-lost": "delete-pod"}),
+        "continue": Value(annotations={"on-lost": "continue"}),
     },
     # ---- the app
     "step": {"deploy": Value(), "test": Value()},  # the step that has this app, and that the event hits
@@ -189,13 +194,17 @@ TABLE: Final = {
         "job-expired": Value(after=events.expire_awaited_job, needs=_AWAITS_JOB | {"hold": ["none", "job"]}),
         "paused-first": Value(before=events.pause),
         "paused": Value(during=events.pause),
-        "slot-paused": Value(during=events.pause_slot, needs={"lock": ["slots"], "keyed": ["no"]}),
+        "slot-paused": Value(during=events.pause_slot, needs=_HAS_SLOTS),
         "max-hold": Value(
             during=events.exceed_max_hold, retries=1, retries_of_others=1, is_healthy=False, needs=_APP_STARTS
         ),
         "spec-changed": Value(during=events.change_spec),
         "lock-replaced": Value(during=events.replace_lock),
         "lease-lost": Value(during=events.revoke_lease, retries=1, is_healthy=False),
+        "holder-cut-off": Value(during=events.cut_off_holder, needs=_OUTLASTS_SILENCE),
+        "node-cut-off": Value(
+            during=events.cut_off_node, retries=1, needs=_OUTLASTS_SILENCE | {"on-term": ["lingers"]}
+        ),
         "barrier-failed": Value(during=events.fail_barrier, is_healthy=False),
     },
     "room": {"enough": Value(weight=3), "full-node": Value(), "quota": Value()},  # for one pod of the step or a rival

@@ -54,7 +54,7 @@ def run_on(k: Konductor, local: Local, *arguments: str) -> subprocess.CompletedP
     return subprocess.run(command, capture_output=True, text=True, timeout=1.8 * PATIENCE, env=local.env(), check=False)
 
 
-def after_waiters(folder: Path, program: Path, *waiters: tuple[str, str | None, int]) -> str:
+def after_waiters(k: Konductor, folder: Path, program: Path, *waiters: tuple[str, str | None, int]) -> str:
     """Return the option with which a program starts only when barriers have their waiters: name, key and number.
 
     A pod that starts late finds its barrier open, and has no wait. The critical path also leaves out a wait of less
@@ -69,7 +69,7 @@ def is_awaited(k, name, key, count):
     except NotFound:
         return False
     return status.waiting >= count
-with Konductor() as k:
+with Konductor({k.settings.redis_url!r}) as k:
     while not all(is_awaited(k, *waiter) for waiter in {waiters!r}):
         time.sleep(0.1)
 time.sleep({2 * PATIENCE * LEAST_SHARE})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -10,6 +11,8 @@ import pytest
 from tests.local.control.annotated import PIPELINES, after_waiters, annotated, k, moments, run_on
 from tests.local.running import bare_pod, container, job, konductor
 from tests.support.past import decided
+from tests.support.servers import until
+from tests.support.turns import confirmed, grants
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -22,11 +25,11 @@ __all__ = ["k"]
 
 def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konductor, tmp_path: Path) -> None:
     waiters = ("extract-complete", None, 3), ("transform-complete", None, 2)
-    delay = after_waiters(tmp_path, PIPELINES / "etl-pipeline/bin/extract-data", *waiters)
+    delay = after_waiters(k, tmp_path, PIPELINES / "etl-pipeline/bin/extract-data", *waiters)
     done = run_on(k, local, str(PIPELINES / "etl-pipeline" / "annotated"), delay)
     assert done.returncode == 0, done
     extract, transform = k.barrier("extract-complete").events(), k.barrier("transform-complete").events()
-    load = k.semaphore("load-concurrency").events()
+    load = confirmed(k.semaphore("load-concurrency").events())
     assert len(moments(extract, "arrived")) == 5
     assert len(moments(transform, "arrived")) == 3
     assert max(moments(extract, "arrived")) <= moments(extract, "opened")[0] < min(moments(transform, "arrived"))
@@ -43,12 +46,12 @@ def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) 
     done = run_on(k, local, str(PIPELINES / "batch-processing"))
     assert done.returncode == 0, done
     held = most = 0
-    ends = {"released", "force-released", "reclaimed", "expired", "lapsed", "returned"}
-    for event in k.semaphore("warehouse-connections").events(500):
+    ends = {"released", "force-released", "reclaimed", "expired"}
+    for event in confirmed(k.semaphore("warehouse-connections").events(500)):
         held += (event.type == "granted") - (event.type in ends)
         most = max(most, held)
     assert (held, most) == (0, 4)
-    tokens = {event.token for event in k.semaphore("warehouse-connections").events(500) if event.type == "granted"}
+    tokens = {event.token for event in grants(k.semaphore("warehouse-connections"))}
     assert len(tokens) == 20
     opened = moments(k.barrier("batches-done").events(), "opened")
     assert opened[0] >= max(moments(k.semaphore("warehouse-connections").events(500), "granted"))
@@ -59,8 +62,8 @@ def test_pods_that_would_acquire_unscheduled_take_turns_in_the_same_queue(local:
     done = run_on(k, local, str(PIPELINES / "gpu-jobs"))
     assert done.returncode == 0, done
     held = most = 0
-    for event in k.semaphore("gpus").events(500):
-        held += (event.type == "granted") - (event.type in {"released", "force-released", "expired", "lapsed"})
+    for event in confirmed(k.semaphore("gpus").events(500)):
+        held += (event.type == "granted") - (event.type in {"released", "force-released", "expired"})
         most = max(most, held)
     assert (held, most) == (0, 4)
     assert done.stdout.count("is trained") == 12
@@ -92,7 +95,8 @@ def test_the_api_is_served_to_the_pod_on_its_socket(local: Local) -> None:
 
 def test_an_acquire_that_times_out_fails_the_pod(local: Local) -> None:
     holder = annotated(job("first", "sleep 60"), acquire_semaphore="s")
-    late = annotated(job("second", "true", job={"backoffLimit": 0}), acquire_semaphore="s", acquire_timeout="2s")
+    late = job("second", "true", job={"backoffLimit": 0})
+    late = annotated(late, acquire_semaphore="s", acquire_timeout="2s", acquire_for="main")
     late["spec"]["template"]["spec"]["initContainers"] = [
         container(
             "until koncli semaphore status s -o json | grep -q '\"inUse\": 1'; do sleep 0.1; done", "wait-for-first"
@@ -169,6 +173,22 @@ def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local
     assert any("pod told has lost semaphore-s: its containers get TERM" in line for line in result.lines)
     assert "told" in result.said()
     assert any("pod deleted has lost semaphore-s: it is deleted" in line for line in result.lines)
+
+
+def test_an_outage_of_redis_stops_no_pod_and_fails_no_migration(local: Local, fresh_server) -> None:
+    server, go_on = fresh_server(), local.folder / "go-on"
+    migrate = container(f"echo migrating; until test -e {go_on}; do sleep 0.1; done", "migrate")
+    work = annotated(job("j", "sleep 3", init=[migrate], job={"backoffLimit": 0}), acquire_mutex="m")
+    running = local.start(konductor("Mutex", "m", ttl="3s"), work, args=("--redis-url", server.url))
+    running.wait_for("migrating")
+    with server.client() as client:
+        until(lambda: client.exists("konductor:{default}:pulse"), "the runner has sent its pulse")
+        server.pause()
+        time.sleep(7)  # noqa: TID251 - Redis takes only a gap of over 5 s for an outage
+        go_on.touch()
+        server.resume()
+        result = running.finish()
+        assert (result.code, client.exists("konductor:{default}:pulse")) == (0, 0), result
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ import yaml
 
 from konductor_core.rules.schedules import SCHEDULED
 from tests.local.control.annotated import k, run_on
+from tests.support.turns import grants
 
 pytestmark = pytest.mark.extended
 
@@ -35,13 +36,14 @@ def run(k, local, tmp_path, on_conflict, *jobs):
 def test_the_pods_of_a_job_run_one_after_the_other_under_one_grant(k, local, tmp_path):
     jobs = [job(name, "true", {"hold-until": "job"}, completions=2) for name in "ab"]
     assert run(k, local, tmp_path, "Queue", *jobs).returncode == 0
-    status = k.mutex("m").status()
-    assert (status.counters["grants"], status.phase) == (2, "Unlocked")
+    assert (len(grants(k.mutex("m"))), k.mutex("m").status().phase) == (2, "Unlocked")
 
 
 def test_a_newer_job_replaces_the_holder(k, local, tmp_path):
-    old = job("old", "koncli barrier arrive b; trap 'exit 1' TERM; sleep 60 & wait", {}, backoffLimit=1)
-    said = run(k, local, tmp_path, "Replace", old, job("new", "echo deployed", {"wait-barrier": "b"}, hour=2)).stdout
+    # The first Job that fails ends the run. So the old one keeps trying, and the new one fails after its work.
+    old = job("old", "koncli barrier arrive b; trap 'exit 1' TERM; sleep 60 & wait", {}, backoffLimit=100)
+    new = job("new", "echo deployed; exit 1", {"wait-barrier": "b"}, hour=2, backoffLimit=0)
+    said = run(k, local, tmp_path, "Replace", old, new).stdout
     assert said.index("is superseded at mutex/m by new-") < said.index("deployed")
 
 

@@ -91,7 +91,7 @@ def test_pods_without_a_sidecar_hold_their_slot_from_the_first_container_to_the_
     assert [line.split()[0] for line in set(result.said())] == ["db", "db"]
 
 
-@pytest.mark.parametrize("given, on_lost", [({}, "continue"), ({"on_lost": "delete-pod"}, "delete-pod")])
+@pytest.mark.parametrize("given, on_lost", [({}, "delete-pod"), ({"on_lost": "continue"}, "continue")])
 def test_a_pod_without_a_sidecar_keeps_its_on_lost_and_waits_unscheduled(tmp_path, given, on_lost):
     pod = unstarted_pod(tmp_path, acquire_mutex="m", wait_barrier="b", sidecar="false", **given)
     assert (pod.spec.requested.on_lost, pod.gated, pod.spec.requested.keeper) == (on_lost, True, True)

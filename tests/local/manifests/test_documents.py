@@ -271,17 +271,10 @@ def test_an_annotation_that_nothing_reads_is_refused_as_in_a_cluster(
     assert f"stands in metadata, where nothing reads it: move it to {place}.metadata.annotations" in said
 
 
-def test_gates_that_wait_for_each_other_are_refused_as_in_a_cluster(tmp_path: Path) -> None:
+@pytest.mark.parametrize("spelling", ["type: Gate", "apiVersion: konductor.io/v1, kind: Gate"])
+def test_gates_that_wait_for_each_other_are_refused_as_in_a_cluster(tmp_path: Path, spelling: str) -> None:
     with pytest.raises(InvalidInput, match="Gate c: gate/c waits for gate/a, which waits for gate/b, which waits for"):
-        read(tmp_path, GATES)
-
-
-def test_gates_that_name_each_other_by_kind_get_a_warning_as_in_a_cluster(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    gates = GATES.replace("type: Gate", "apiVersion: konductor.io/v1, kind: Gate")
-    read(tmp_path, f"{gates}---\n{json.dumps(job('work', 'true'))}")
-    assert "gate/c waits for gate/a, which waits for gate/b, which waits for gate/c" in capsys.readouterr().err
+        read(tmp_path, GATES.replace("type: Gate", spelling))
 
 
 def test_warnings_of_admission_are_printed_once_as_kubectl_prints_them(

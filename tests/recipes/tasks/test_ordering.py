@@ -83,3 +83,9 @@ def test_chain_cronjobs(follow, namespace):
             reader.awaits("Complete")
             reader.ran_in_order("extract", second_report)
         assert namespace("logs", f"job/{second_report}", "-c", "report") == "reported 2026-12-15\n"
+
+        reader.sees("--dry-run")
+        reader.runs("2026-12-10")
+        reader.ends("extract")
+        reader.awaits("Complete")
+        reader.ran_in_order("extract", "report-29949150")

@@ -8,6 +8,7 @@ import pytest
 from tests.e2e.cluster import Namespace, kubectl
 from tests.recipes.apps import soon
 from tests.recipes.tasks.reader import SUSPENDED
+from tests.support.turns import confirmed
 
 
 def test_limit_concurrent_jobs(follow, namespace):
@@ -62,7 +63,7 @@ def test_rate_limit(follow):
         reader.runs("resume")
         reader.awaits("Complete")
 
-        events = json.loads(reader.types("koncli events semaphore/vendor -o json"))
+        events = confirmed(json.loads(reader.types("koncli events semaphore/vendor -o json")))
         calls = [datetime.fromisoformat(event["at"]) for event in events if event["type"] == "granted"]
         assert len(calls) == 12
         assert all((third - first).total_seconds() >= 5 for first, third in zip(calls, calls[2:], strict=False))

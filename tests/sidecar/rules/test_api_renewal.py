@@ -272,9 +272,10 @@ def test_a_program_renews_and_turns_renewal_on_after_a_restart(sandbox, keeper):
     assert (keeper.renewed(), sandbox.lease().token) == ({LOAD}, token)
 
 
-def test_a_renewed_lease_is_stored_as_earlier_releases_store_it(sandbox, keeper):
+def test_a_stored_lease_without_the_field_renewing_is_renewed(sandbox, keeper):
     keeper.acquire(LOAD)
     (stored,) = json.loads(sandbox.volume.read("leases.json"))
-    assert " ".join(stored) == "object holder permits token ttl_ms until_ms boot shown lost slots"
+    assert stored.pop("renewing") is True
+    sandbox.volume.write(json.dumps([stored]), "leases.json")
     keeper.restart()
     assert keeper.renewed() == {LOAD}

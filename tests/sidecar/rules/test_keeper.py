@@ -5,17 +5,23 @@ import signal
 import threading
 from types import SimpleNamespace
 
+import fakeredis
 import pytest
 
 from koncli.terminated import TerminatedError
 from konductor_core import WouldBlock
 from konductor_core.flows.acquisition.leases import ENDED, lost_detail
 from konductor_core.flows.maintenance import presence
+from konductor_core.flows.maintenance.restore import restore
 from konductor_core.storage import keys
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import HEARTBEAT
+from konductor_core.values.identity import Kind
 from konductor_sidecar import app_exit, hand_over, keeper
 from konductor_sidecar._sync import pod_leases as pod_leases_module
+from konductor_sidecar.init_end import end_init
 from konductor_sidecar.volume import as_grant
+from tests.lua.restoring import remains
 from tests.sidecar.rules.keeping import _patient, keeping, lose, reports, restarted
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
 from tests.sidecar.running import UID
@@ -288,15 +294,40 @@ def test_a_loss_is_reported_once_redis_is_back(sandbox, by):
         pod_leases.check()
     reason = "found by a keeper that has ended since" if "next" in by else UNANSWERED
     assert (reports(sandbox), listed(sandbox)) == ([("load-1", grants[0].token, lost_detail(reason, UID))], [])
-    assert (sandbox.shown(), len(sandbox.losses), pod_leases.held) == ("lost", 1, [])
+    assert (sandbox.shown(), len(sandbox.losses), pod_leases.held) == ("lost", 0 if by == "the stop" else 1, [])
 
 
-def test_the_loss_of_a_deleted_object_needs_no_report(sandbox):
+@pytest.mark.parametrize("by", ["the keeper", "the next keeper"])
+@pytest.mark.parametrize("is_final", [False, True])
+def test_a_lease_is_not_given_away_while_its_object_may_still_be_restored(sandbox, by, is_final):
+    pod_leases = keeping(sandbox, is_loss_final=is_final)
+    status = sandbox.k.semaphore("load").status()
+    lose(pod_leases, UNANSWERED)
+    fakeredis.FakeRedis(server=sandbox.server).flushall()
+    if by == "the next keeper":
+        pod_leases = restarted(sandbox, is_loss_final=is_final)
+    for _ in range(3):
+        pod_leases.check()
+        sandbox.advance(5)
+    load = ObjectKeys("etl", Kind.SEMAPHORE, "load")
+    sandbox.k.driver.run(restore(load, status.spec, {}, "cli", remains(status)))
+    assert sandbox.holders() == ["load-1"]
+    pod_leases.check()
+    assert [held.grant.token for held in pod_leases.held] == [status.holders[0].token]
+    assert (sandbox.shown(), listed(sandbox)) == ("lost" if is_final else "held", [(LOAD, False)])
+
+
+@pytest.mark.parametrize("then", ["is created again", "the pod stops"])
+def test_the_loss_of_a_deleted_object_is_reported_only_if_that_returns(sandbox, then):
     pod_leases = keeping(sandbox)
     sandbox.k.semaphore("load").delete()
     lose(pod_leases, UNANSWERED)
     pod_leases.check()
-    assert listed(sandbox) == []
+    if then == "the pod stops":
+        pod_leases.stop(PATIENCE)
+    sandbox.k.semaphore("load").define(1)
+    pod_leases.check()
+    assert (listed(sandbox), len(reports(sandbox))) == ([], then == "is created again")
 
 
 @pytest.mark.parametrize("is_final", [False, True])
@@ -315,13 +346,47 @@ def test_a_lease_that_has_outlasted_an_outage_is_kept_again_but_a_signalled_app_
     assert sandbox.said()[-1] == f"{LOAD}: the lease of load-1 has outlasted the outage, and is kept again"
 
 
-def test_a_lease_of_the_api_is_not_kept_again(sandbox):
+@pytest.mark.parametrize("is_final", [False, True])
+def test_a_lease_of_the_api_is_kept_again_unless_the_app_was_signalled(sandbox, is_final):
     pod_leases = restarted(sandbox)
+    pod_leases.is_loss_final = is_final
     held = through_api(sandbox, pod_leases, LOAD)
     held.lease._lose(UNANSWERED)
     pod_leases._note_lost(held, held.lease)
     pod_leases.check()
-    assert (sandbox.holders(), pod_leases.held, sandbox.shown()) == ([], [], "")
+    kept = [] if is_final else ["own"]
+    assert (sandbox.holders(), [entry.grant.holder for entry in pod_leases.held], sandbox.shown()) == (kept, kept, "")
+    assert len(reports(sandbox)) == len(sandbox.losses) == is_final
+
+
+def test_an_unanswered_renewal_is_no_loss_and_fails_no_init_container(sandbox):
+    pod_leases = keeping(sandbox)
+    sandbox.server.connected = False
+    lose(pod_leases, UNANSWERED)
+    pod_leases.check()
+    assert (sandbox.shown(), sandbox.losses) == ("unknown", [])
+    end_init(unless_lost=True)
+    sandbox.server.connected = True
+    pod_leases.check()
+    assert (sandbox.shown(), sandbox.losses, reports(sandbox), sandbox.holders()) == ("held", [], [], ["load-1"])
+
+
+def test_a_pod_that_ends_just_after_an_outage_releases_and_reports_no_loss(sandbox):
+    pod_leases = keeping(sandbox)
+    lose(pod_leases, UNANSWERED)
+    pod_leases.stop(PATIENCE)
+    assert (sandbox.shown(), reports(sandbox), sandbox.holders()) == ("released", [], [])
+
+
+@pytest.mark.parametrize("work", ["init containers", "the app"])
+def test_a_lease_in_doubt_that_the_controller_has_released_after_the_work_is_no_loss(sandbox, work):
+    pod_leases = keeping(sandbox)
+    lose(pod_leases, UNANSWERED)
+    pod_leases.releases_after_init, pod_leases.app_has_exited = work != "the app", work == "the app"
+    end_init(unless_lost=True)
+    sandbox.k.semaphore("load").force_release("load-1")
+    pod_leases.check()
+    assert (sandbox.shown(), reports(sandbox), sandbox.losses, listed(sandbox)) == ("released", [], [], [])
 
 
 # ---- ends
@@ -506,7 +571,7 @@ def test_a_full_volume_keeps_no_lease_from_being_renewed_lost_resumed_or_release
     pod_leases.check()
     lose(pod_leases, UNANSWERED)
     pod_leases.check()
-    assert (sandbox.losses, len(pod_leases.held)) == ([(LOAD, UNANSWERED)], 2)
+    assert (sandbox.losses, len(pod_leases.held)) == ([], 2)
     assert [pod_leases.release(held).was_lost for held in pod_leases.held] == [False, False]
     assert sandbox.holders() == sandbox.holders(GPU) == []
 

@@ -30,8 +30,9 @@ def test_only_a_keeper_without_its_handler_would_miss_the_signal(tmp_path, comma
 
 
 @pytest.mark.parametrize("patience, looks", [(3600, 3), (0, 1)])
-def test_the_hook_waits_for_the_handler_and_never_fails(monkeypatch, patience, looks):
+@pytest.mark.parametrize("arguments", [["await-handler"], ["--version", "await-handler"]])
+def test_the_hook_waits_for_the_handler_and_never_fails(monkeypatch, patience, looks, arguments):
     monkeypatch.setattr(signal_hook, "would_miss_term", look := Mock(side_effect=[True, True, False]))
     monkeypatch.setattr(signal_hook, "PATIENCE", patience)
-    monkeypatch.setattr("sys.argv", ["konductor-sidecar", "--version", "await-handler"])
+    monkeypatch.setattr("sys.argv", ["konductor-sidecar", *arguments])
     assert (main(), look.call_count) == (0, looks)

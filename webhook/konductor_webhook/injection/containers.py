@@ -13,7 +13,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import (
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
     from konductor_core.pods.parsed_annotations import ParsedAnnotations, Target, WaitMode
     from konductor_core.values.shapes import Json
+    from konductor_webhook.injection.connection import ConnectSetting
 
 __all__ = [
     "FILES",
@@ -76,20 +77,12 @@ FILES_MOUNT: Final = {"name": FILES_NAME, "mountPath": CONNECTION_DIRECTORY, "re
 _API_ACCESS: Final = ("kube-api-access-", "/var/run/secrets/kubernetes.io/serviceaccount")
 """Name prefix and mount path of the volume with the token of a pod's ServiceAccount."""
 
-_STARTUP_PROBE: Final = {
-    "exec": {"command": [PROGRAM, "ready"]},
-    "periodSeconds": 1,
-    "timeoutSeconds": 5,
-    "successThreshold": 1,
-    "failureThreshold": 60,
-}
 _READY_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "ready", "--wait"]}}}
 """Holds back the app of a pod without an acquire until the API listens. A probe would wait for its next period."""
 _SIGNAL_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "--version", "await-handler"]}}}
 """Holds back the kubelet's SIGTERM until the keeper handles it.
 
-The command begins with `--version` because a copied pod may have the image of an earlier release. That image then
-prints its version, whereas an unknown command would fail the hook.
+The previous release's image, which a pod may name, has the command only with `--version` in front.
 """
 
 REGISTRY: Final = "ghcr.io/konductor"
@@ -125,7 +118,7 @@ class Defaults:
     """The mode of pods without the annotation `wait-mode`."""
     windows: frozenset[str] = frozenset()
     """The IDs of the pod's semaphores that are rate limits (`spec.window`), such as `semaphore/api`."""
-    connect: Literal["all", "detected"] = "all"
+    connect: ConnectSetting = "auto"
     """Which containers get the connection to Redis in a pod without the annotation `connect`."""
     pod_variables: tuple[str, ...] = POD_VARIABLES
     """The variables without the prefix `KONDUCTOR_` that containers get, such as `POD_NAME`."""
@@ -162,8 +155,6 @@ class ContainerBuilder:
     host_network: bool
     token: Sequence[Json] = ()
     """The mount of the ServiceAccount's token, if the pod's own containers have one. See `token_mounts`."""
-    is_current: bool = True
-    """False if the image may be of an earlier release. Its containers then get none of the newer options."""
     app: Sequence[str] = ()
     """The names of the pod's own containers, without its init containers."""
     hold: str = ""
@@ -181,7 +172,7 @@ class ContainerBuilder:
 
         The app then waits for the acquire container to exit, and not for a hook or probe of the keeper.
         """
-        return self.is_current and self.requested.keeper and bool(self.requested.acquires)
+        return self.requested.keeper and bool(self.requested.acquires)
 
     def init_containers(self, plan: Plan) -> list[Json]:
         """Return the pod's own init containers, with a container for each of Konductor's steps in the plan.
@@ -195,7 +186,7 @@ class ContainerBuilder:
             if isinstance(step, AwaitedLatch):
                 waits.append(step)
                 continue
-            if waits and not (step is LeaseStep.ACQUIRE and self.is_current):
+            if waits and step is not LeaseStep.ACQUIRE:
                 containers.append(self.wait(waits))
                 waits = []
             if isinstance(step, LeaseStep):
@@ -211,7 +202,7 @@ class ContainerBuilder:
             return [self.end_init(plan)]
         acquire: list[Json] = [self.acquire(waits)] if step is LeaseStep.ACQUIRE else []
         keeper: list[Json] = [self.keeper(plan)] if self.requested.keeper else []
-        return keeper + acquire if self.hands_over else acquire + keeper
+        return keeper + acquire
 
     def wait(self, waits: Sequence[AwaitedLatch]) -> dict[str, Any]:
         """Return the container that waits for one object after the other. It is named after the first object."""
@@ -252,7 +243,7 @@ class ContainerBuilder:
         return self.hands_over and not self.requested.api
 
     def _acquire_variables(self) -> list[dict[str, str]]:
-        """Return settings of the acquire as variables. As options, an image of 0.2.0 would refuse them."""
+        """Return the settings of the acquire that have no option. The controller also reads the role from the pod."""
         variables = {}
         if self.role:
             variables[HOLD_ROLE] = str(self.role)
@@ -265,22 +256,15 @@ class ContainerBuilder:
     def keeper(self, plan: Plan) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
         args = ["--on-lost", self.requested.on_lost]
-        # What the kubelet waits for before it starts the next container. An earlier release's image needs the probe.
-        start_fields: Json = {"startupProbe": _STARTUP_PROBE}
         if self.hands_over:
             args += ["--before-acquire"]
-            start_fields = {}
-            # An older image loads all its modules for the hook, which the keeper's memory limit may not allow.
-            if self.requested.image in {None, self.defaults.image}:
-                start_fields = {"lifecycle": _SIGNAL_HOOK}
             args += [f"--release-after={name}" for name in self.requested.releases_after(self.app)]
             if LeaseStep.END_INIT in plan.init:
                 args += ["--init-grace", to_text(self.grace_ms)]
             if plan.releases_after_init:
                 args += ["--release-after-init"]
-        elif self.is_current:
+        else:
             args += ["--no-wait"]
-            start_fields = {"lifecycle": _READY_HOOK}
         if self.requested.acquire_namespace:
             args += ["--namespace", self.requested.acquire_namespace]
         if self.requested.api:  # the pod asks for the local API
@@ -290,7 +274,8 @@ class ContainerBuilder:
         container = self._container(KEEPER, "keep", *args)
         if self._acquires_in_keeper:
             container["env"] += self._acquire_variables()
-        return {**container, "restartPolicy": "Always", **start_fields}
+        hook = _SIGNAL_HOOK if self.hands_over else _READY_HOOK
+        return {**container, "restartPolicy": "Always", "lifecycle": hook}
 
     def end_init(self, plan: Plan) -> dict[str, Any]:
         """Return the container that tells the keeper that the init containers under the leases have succeeded."""

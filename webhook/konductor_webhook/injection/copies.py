@@ -18,7 +18,7 @@ from konductor_webhook.injection.placement import own_init_containers
 if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
 
-__all__ = ["MARKS", "as_copy"]
+__all__ = ["MARKS", "as_copy", "has_marks"]
 
 MARKS: Final = (VARIABLES["name"], "KONDUCTOR_POD_UID")
 """A container that has all of these variables comes from an injected pod."""
@@ -43,7 +43,7 @@ def as_copy(pod: Json) -> Json:
     if copy.owners or (has_annotations and COORDINATED_LABEL in copy.labels):
         return pod
     containers = named(spec, "containers", "spec.")
-    if not any(_has_marks(container) for container in containers):
+    if not any(has_marks(container) for container in containers):
         return pod
     changed = {
         "containers": [_marked_as_copy(container) for container in containers],
@@ -56,7 +56,8 @@ def as_copy(pod: Json) -> Json:
     return {**pod, "metadata": {**copy.metadata, "annotations": kept}, "spec": {**spec, **changed}}
 
 
-def _has_marks(container: Json) -> bool:
+def has_marks(container: Json) -> bool:
+    """Return whether a container comes from an injected pod."""
     return {variable["name"] for variable in named(container, "env", "spec.containers.")}.issuperset(MARKS)
 
 

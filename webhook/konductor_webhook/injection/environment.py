@@ -10,11 +10,11 @@ completions and no indexes. A pod's *run* is its annotation `konductor.io/run`, 
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
+from konductor_core.models.mutex import exact_ms
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import (
     CA_KEY,
@@ -22,17 +22,15 @@ from konductor_core.pods.annotations import (
     CONNECTION_SECRET,
     MIN_REPLICAS_KEY,
     POOL,
-    RUN_DIRECTORY,
     URL_KEY,
     WORK,
     Annotation,
 )
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, JobId, KubePod
-from konductor_core.values.legacy import exact_ms
 from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole
-from konductor_core.values.participants import VARIABLES, participant_of
+from konductor_core.values.participants import COPY, VARIABLES, participant_of
 from konductor_core.values.process import INSTALLATION
-from konductor_core.values.shapes import items, mapping, named, text, words
+from konductor_core.values.shapes import items, mapping, named, text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -43,6 +41,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CONNECTION",
+    "INJECTED_VARIABLES",
     "NO_JOB",
     "POD_VARIABLES",
     "PodJob",
@@ -50,7 +49,6 @@ __all__ = [
     "job_of",
     "plain_identity",
     "role_in_hold",
-    "uses_redis",
     "with_missing",
     "work_annotations",
 ]
@@ -115,7 +113,7 @@ _IDENTITY: Final = (
 _UNPREFIXED_IDENTITY: Final = tuple(
     {**variable, "name": variable["name"].removeprefix("KONDUCTOR_")} for variable in _IDENTITY
 )
-"""The variables of `_IDENTITY` without `KONDUCTOR_`, for apps and for koncli of the first release."""
+"""The variables of `_IDENTITY` without `KONDUCTOR_`, for apps."""
 POD_VARIABLES: Final[tuple[str, ...]] = tuple(variable["name"] for variable in _UNPREFIXED_IDENTITY)
 
 
@@ -242,34 +240,11 @@ def _participant_variables(metadata: Json) -> tuple[dict[str, Any], ...]:
     return tuple(variables)
 
 
-_KONDUCTOR_WORD: Final = re.compile(f"kon(?:cli|ductor(?<!{re.escape(RUN_DIRECTORY)}))")
-"""Matches the names of Konductor's programs, packages and variables, but not the directory with a pod's grants.
-
-It is for text in lower case: a pattern that begins with fixed letters is found many times faster.
-"""
-
-
-def uses_redis(
-    container: Json, requested: ParsedAnnotations, added: Collection[str], path: str, *, is_strict: bool
-) -> bool:
-    """Return whether one of the pod's own containers gets the connection to Redis.
-
-    If the pod has the annotation `connect`, that names the containers. Otherwise all get the connection, with one
-    exception: if `is_strict` and the pod asks for coordination, a container must mention koncli or Konductor in its
-    image, command or variables. The variables named in `added` do not count, because all containers get them.
-
-    `is_strict` is the installation's setting `connect: detected`, which keeps the password of Redis from an app whose
-    coordination is done by the added containers.
-    """
-    if requested.connect is not None:
-        return requested.connect == ("*",) or container["name"] in requested.connect
-    if not (is_strict and requested.asks):  # `asks`: the annotations ask for coordination
-        return True
-    own_variables = [variable for variable in named(container, "env", path) if variable["name"] not in added]
-    env_path = f"{path}env."
-    variables = [f"{variable['name']}={text(variable, 'value', env_path)}" for variable in own_variables]
-    programs = [text(container, "image", path), *words(container, "command", path), *words(container, "args", path)]
-    return _KONDUCTOR_WORD.search("\n".join((*programs, *variables)).lower()) is not None
+INJECTED_VARIABLES: Final = frozenset({
+    *(variable["name"] for variable in _IDENTITY), *_FIELDS, *VARIABLES.values(), INSTALLATION, JOB_STAMP, COPY,
+    "KONDUCTOR_HOLDER", "KONDUCTOR_RUN", "KONDUCTOR_RUN_DIRECTORY",
+})  # fmt: skip
+"""The names with `KONDUCTOR_` of all variables that the webhook may give to a container without the connection."""
 
 
 def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], path: str) -> Json:

@@ -12,7 +12,6 @@ from konductor_core.errors import InvalidInput, instead, quoted
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.meshes import MESHES
 from konductor_core.pods.plan import Plan, is_sidecar
-from konductor_core.values.identity import Kind
 from konductor_core.values.shapes import Json, named
 
 if TYPE_CHECKING:
@@ -75,7 +74,7 @@ def _check_release(requested: ParsedAnnotations, sidecars: list[str]) -> None:
 
 
 def order_warnings(plan: Plan) -> Iterator[str]:
-    """Yield a warning if init containers run outside the pod's mutex, and one if they run after its start barrier."""
+    """Yield a warning if a pod's init containers run after its start barrier."""
     requested = plan.requested
     validators = {mesh.validator for mesh in MESHES}
     names = [
@@ -86,12 +85,6 @@ def order_warnings(plan: Plan) -> Iterator[str]:
     if not names:
         return
     subject = f"init container {names[0]} runs" if len(names) == 1 else f"init containers {', '.join(names)} run"
-    mutex = next((lock for lock in requested.acquires if lock.kind in {Kind.MUTEX, Kind.RWMUTEX}), None)
-    if mutex and not plan.acquire_for:
-        yield (
-            f"{subject} outside {mutex.id}: list the containers that need the lock in {Annotation.ACQUIRE_FOR}; "
-            "list only the app to keep this order"
-        )
     # A start barrier is one at which the pod both arrives and waits, so that several pods start together.
     barrier = next((arrive for arrive in requested.arrives if requested.meets_at(arrive)), None)
     if barrier:

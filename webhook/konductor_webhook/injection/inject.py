@@ -3,10 +3,11 @@
 A pod with annotations gets
 
 - the scheduling gate and the init containers of its `Plan`;
+- if it acquires: the annotations `on-lost` and `acquire-for`, where it relies on their defaults;
 - if it acquires without a sidecar: a volume with the tokens and slots of its leases;
 - in all its containers: variables for its identity;
 - with a keeper, which is Konductor's sidecar: the shared volume in the app, and in init containers under the leases;
-- in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
+- in the containers that `connected_containers` chooses: variables for the connection to Redis.
 
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
 configuration selects the pods. Pods of a Job are recognised by their owner, or else by their labels. A
@@ -21,23 +22,21 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.check.lock_scope import default_acquire_for
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import (
     COORDINATED_LABEL,
     DONE_INDEXES,
-    ENABLED_LABEL,
     POOL,
     PREFIX,
     SCHEDULING_GATE,
     STOPPED,
-    TRUE,
     WORK,
     Annotation,
 )
 from konductor_core.pods.grants import GRANT_PREFIX
 from konductor_core.pods.meshes import PROXIES
-from konductor_core.pods.parsed_annotations import ParsedAnnotations, wants_sidecar
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_warning
 from konductor_core.pods.typo_warnings import typo_warnings
@@ -55,6 +54,7 @@ from konductor_webhook.injection.checks import (
     warnings_about,
     windows_field,
 )
+from konductor_webhook.injection.connection import connected_containers
 from konductor_webhook.injection.containers import (
     FILES,
     FILES_MOUNT,
@@ -71,16 +71,16 @@ from konductor_webhook.injection.environment import (
     job_of,
     plain_identity,
     role_in_hold,
-    uses_redis,
     with_missing,
     work_annotations,
 )
 from konductor_webhook.injection.grant_volume import with_grant_volume
 from konductor_webhook.injection.init_order import check_scope, order_warnings
 from konductor_webhook.injection.limits import enough_memory, fitted, starved
+from konductor_webhook.injection.lock_defaults import ambiguous_scope, missing_defaults
 from konductor_webhook.injection.meshes import mesh_warnings
 from konductor_webhook.injection.mounts import RUN_MOUNT, moved_mounts, with_mount
-from konductor_webhook.injection.placement import is_earlier_injection, is_ours, own_init_containers, place, with_volume
+from konductor_webhook.injection.placement import is_ours, own_init_containers, place, with_volume
 from konductor_webhook.injection.pod_resources import within_pod
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ if TYPE_CHECKING:
     from konductor_webhook.injection.containers import Defaults
     from konductor_webhook.injection.environment import PodJob
 
-__all__ = ["Injection", "inject", "needs_no_redis"]
+__all__ = ["Injection", "inject"]
 
 
 MAX_CONTAINERS: Final = 1_000
@@ -118,6 +118,10 @@ class Injection:
     pod: Json
     requested: ParsedAnnotations
     warnings: tuple[str, ...] = ()
+    ambiguity: str = ""
+    """Why the pod needs `acquire-for`, if it does. Only the change that adds such a pod or template is refused."""
+    false_arrival: str = ""
+    """Why the pod would arrive after failed work, if it would. Only the change that adds this fault is refused."""
 
 
 def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
@@ -139,6 +143,9 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     replaced = Variables(labels, annotations, job.scheduled).replaced()
     resolved = _with_wait_mode(replaced, defaults, spec)
     requested = ParsedAnnotations.from_annotations(resolved)
+    if added_annotations := missing_defaults(requested, KubePod(pod)):
+        resolved = {**resolved, **added_annotations}
+        requested = ParsedAnnotations.from_annotations(resolved)
     acquires_only_rate_limits = defaults.windows.issuperset(acquire.id for acquire in requested.acquires)
     if acquires_only_rate_limits:
         requested = replace(requested, renews=False)  # the permits of rate limits need no renewal
@@ -157,8 +164,9 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     # Add the variables. A pod that asks for no coordination gets nothing else.
     variables = environment(resolved_metadata, requested, job, defaults.installation)
-    requested_with_connect = _with_connect(requested, resolved, defaults.namespace)
-    connected_spec = _with_variables(spec, requested_with_connect, variables, defaults)
+    resolved_pod = {"metadata": resolved_metadata, "spec": spec}
+    connected_names = connected_containers(resolved_pod, requested, defaults.namespace, defaults.connect)
+    connected_spec = _with_variables(spec, variables, connected_names, defaults)
     if not requested.asks:
         # `starved` warns of containers whose memory limit is too low for koncli.
         warnings = [*unknown_containers(requested, spec), *starved(spec)]
@@ -176,8 +184,6 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     # Collect the warnings about the pod as its author wrote it.
     warnings = [*typos, *warnings_about(requested, spec), *starved(spec)]
-    if requested.early_release and not builder.is_current:
-        warnings.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if plan.adds_containers:
         warnings += resource_warnings
         warnings += mesh_warnings(metadata, spec, defaults)
@@ -187,23 +193,17 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     injected_spec = _with_plan(connected_spec, plan, builder)
     injected_spec = _with_volumes(injected_spec)
     injected_spec = _with_pull_secrets(injected_spec, defaults)
-    warnings += _injected_pod_warnings(KubePod({"metadata": metadata, "spec": injected_spec}), requested, plan)
+    warnings += _injected_pod_warnings(KubePod({"metadata": metadata, "spec": injected_spec}), plan)
     warnings += moved_mounts(injected_spec)
     final_annotations = {**resolved, str(Annotation.STATUS): summary(requested)}
     injected_pod = _final_pod(pod, final_annotations, injected_spec)
-    return Injection(injected_pod, requested, _prefixed(warnings))
-
-
-def needs_no_redis(annotations: Json) -> bool:
-    """Return whether the controller does everything for a pod, so that the pod needs no connection to Redis.
-
-    That holds if it has neither a sidecar nor the annotation `connect`, or if it only has `wait-for`. Raises
-    `InvalidInput`.
-    """
-    values = AnnotationValues(annotations)
-    if not wants_sidecar(values):
-        return Annotation.CONNECT not in values
-    return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
+    return Injection(
+        injected_pod,
+        requested,
+        _prefixed(warnings),
+        ambiguity=ambiguous_scope(plan, KubePod(pod)),
+        false_arrival=exit_code_warning(KubePod(pod), requested),
+    )
 
 
 def _check_container_count(spec: Json) -> None:
@@ -246,18 +246,17 @@ def _container_builder(
     """Return the builder of the containers that Konductor adds to a pod. They get `variables` and `resources`."""
     job_name, job_uid = job_of(metadata)
     hold = requested.hold_holder(job_name, job_uid)  # the hold's holder name, or ""
-    # `hold-until` and init containers under the leases have no fallback for an older image. An image that supports
-    # either of them also has the options that depend on `is_current`.
-    needs_current_image = bool(hold or plan.covered)
+    # `on-lost: signal` needs the app's user in the covered init containers. That must not refuse the pods of a workload
+    # that has not asked to cover them. If the signal does not reach such a container, the controller stops the pod.
+    is_default_scope = plan.acquire_for == default_acquire_for(plan, KubePod({"metadata": metadata, "spec": spec}))
     return ContainerBuilder(
         requested=requested,
         defaults=defaults,
         environment=[variable for group in (CONNECTION, *variables) for variable in group],
         resources=resources,
-        user=user_of(requested, spec, defaults.run_as_user, plan.covered),
+        user=user_of(requested, spec, defaults.run_as_user, () if is_default_scope else plan.covered),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
-        is_current=needs_current_image or _has_current_image(spec, requested, defaults),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
         role=role_in_hold(metadata, requested, job) if hold else None,
@@ -271,26 +270,12 @@ def _prefixed(warnings: Sequence[str]) -> tuple[str, ...]:
     return tuple(f"konductor: {warning}" for warning in warnings)
 
 
-def _injected_pod_warnings(pod: KubePod, requested: ParsedAnnotations, plan: Plan) -> list[str]:
+def _injected_pod_warnings(pod: KubePod, plan: Plan) -> list[str]:
     """Return warnings about the order of a pod's init containers, and about pods of Tekton or Argo Workflows."""
     warnings = [] if has_tool_init(pod) else list(order_warnings(plan))
-    tool_warnings = (exit_code_warning(pod, requested), results_warning(pod, plan))
-    return warnings + [warning for warning in tool_warnings if warning]
-
-
-def _has_current_image(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> bool:
-    """Return whether the added containers run the webhook's default image, which has all options of this release."""
-    return requested.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)
-
-
-def _with_connect(requested: ParsedAnnotations, annotations: Json, namespace: Json) -> ParsedAnnotations:
-    """Withhold the Redis password from a pod that needs no Redis, by connecting none of its containers.
-
-    The pod still gets it if its namespace has the label `ENABLED_LABEL`, or if the namespace's metadata is unknown.
-    """
-    if needs_no_redis(annotations) and namespace and mapping(namespace, "labels").get(ENABLED_LABEL) not in TRUE:
-        return replace(requested, connect=())
-    return requested
+    if warning := results_warning(pod, plan):
+        warnings.append(warning)
+    return warnings
 
 
 def _resources(spec: Json, requested: ParsedAnnotations, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
@@ -371,10 +356,9 @@ def _final_pod(pod: Json, annotations: Json, spec: Json) -> Json:
 
 
 def _with_variables(
-    spec: Json, requested: ParsedAnnotations, variables: Sequence[tuple[dict[str, Any], ...]], defaults: Defaults
+    spec: Json, variables: Sequence[tuple[dict[str, Any], ...]], connected_names: Sequence[str], defaults: Defaults
 ) -> Json:
-    """Return the spec with `variables` in all containers but those of meshes, and the Redis connection where needed."""
-    added_names = {variable["name"] for group in variables for variable in group}
+    """Return the spec with `variables` in all containers but those of meshes, and the connection in the named ones."""
 
     def connected(container: Json, path: str) -> Json:
         if container["name"] in PROXIES:
@@ -382,7 +366,7 @@ def _with_variables(
         is_added = path == "spec.initContainers." and is_ours(container)
         unprefixed = () if is_added else plain_identity(container, path, defaults.pod_variables)
         with_identity = with_missing(container, [*variables, *unprefixed], path)
-        if not uses_redis(container, requested, added_names, path, is_strict=defaults.connect == "detected"):
+        if container["name"] not in connected_names:
             return with_identity
         with_connection = with_missing(with_identity, [CONNECTION], path)
         if with_connection is with_identity:  # the container sets the URL of Redis already

@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["is_earlier_injection", "is_ours", "own_init_containers", "place", "with_volume"]
+__all__ = ["is_ours", "own_init_containers", "place", "with_volume"]
 
-_ESSENTIAL_FIELDS: Final = ("command", "args", "restartPolicy", "startupProbe", "lifecycle")
+_ESSENTIAL_FIELDS: Final = ("command", "args", "restartPolicy", "lifecycle")
 """Fields that an added container needs to work: changes by other webhooks are undone."""
 
 _MERGED_LISTS: Final = {"env": "name", "volumeMounts": "mountPath"}
@@ -54,24 +54,6 @@ def own_init_containers(spec: Json) -> list[Json]:
     return [container for container in named(spec, "initContainers", "spec.") if not is_ours(container)]
 
 
-def is_earlier_injection(spec: Json, image: str) -> bool:
-    """Return whether an earlier release may have added containers, as to a pod from a backup.
-
-    Such containers keep their image. They are recognised by a *keeper* (Konductor's sidecar) that has a startup probe
-    or follows the acquire container, or else by an acquire container with another image and none of the newer options.
-    """
-    ours = {container["name"]: container for container in named(spec, "initContainers", "spec.") if is_ours(container)}
-    acquire = ours.get(f"{PREFIX}acquire")
-    if keeper := ours.get(f"{PREFIX}keeper"):
-        order = list(ours.values())
-        return "startupProbe" in keeper or acquire in order[: order.index(keeper)]
-    return (
-        acquire is not None
-        and acquire.get("image") != image
-        and {"--after", "--hand-over"}.isdisjoint(acquire.get("args", ()))
-    )
-
-
 def is_ours(container: Json) -> bool:
     """Return whether Konductor added the container. Another webhook may have put a wrapper before its program."""
     path = "spec.initContainers."
@@ -86,7 +68,15 @@ def completed(present: Json | None, ours: Json) -> Json:
         return ours
     essential = {key: _present_or_ours(present.get(key), ours[key]) for key in _ESSENTIAL_FIELDS if key in ours}
     merged = {key: _merged(named(present, key, by=by), ours[key], by) for key, by in _MERGED_LISTS.items()}
-    return {**ours, **present, **essential, **merged}
+    container = {**ours, **present, **essential, **merged}
+    if _has_ready_probe(container):  # a restored pod may have the probe, which would only delay its acquire
+        del container["startupProbe"]
+    return container
+
+
+def _has_ready_probe(container: Json) -> bool:
+    """Return whether a container has the startup probe of a sidecar that was placed after the acquire container."""
+    return _includes(container.get("startupProbe"), {"exec": {"command": [PROGRAM, "ready"]}})
 
 
 def _merged(present: list[Json], ours: list[Json], by: str) -> list[Json]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from konductor_core.certificates.secret import TRIES
 from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, Scope, in_cluster, rules
@@ -13,9 +13,13 @@ from konductor_core.pods.annotations import WEBHOOK
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
     from kubernetes.aio.client import Configuration
 
 __all__ = ["READ_RULES", "RULES", "ApiError", "Cluster", "in_cluster"]
+
+T = TypeVar("T")
 
 REVIEW_TIMEOUT: Final = 2.0
 """Seconds for a call that a review waits for."""
@@ -24,7 +28,7 @@ _CONFIGURATIONS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConf
 
 READ_RULES: Final = (
     rules("get", "Pod", "Job", "CronJob", "Namespace", *SPECS)
-    | rules("list", "Job", "LimitRange", "ResourceQuota")
+    | rules("list", "Job", "CronJob", "LimitRange", "ResourceQuota")
     | rules("create list", "ConfigMap")
 )
 """Permissions that RBAC must always grant.
@@ -67,6 +71,11 @@ class Cluster:
     async def cron_job(self, namespace: str, name: str) -> dict[str, Any] | None:
         """Return a CronJob, or None if it does not exist."""
         return await self.api.get(ObjectRef("CronJob", namespace, name), within=REVIEW_TIMEOUT)
+
+    async def cron_jobs(self, namespace: str, reduce: Callable[[Mapping[str, Any]], T]) -> Sequence[T]:
+        """Return `reduce(cron_job)` for each CronJob of a namespace, or of all namespaces if it is empty."""
+        reduced, _ = await self.api.snapshot(Scope("CronJob", namespace), reduce)
+        return reduced
 
     async def object(self, ref: ObjectRef) -> dict[str, Any] | None:
         """Return an object, or None if it does not exist."""

@@ -17,9 +17,10 @@ from konductor_core.rules.schedules import (
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
-from konductor_webhook.validation.gate_cycles import GateSearch, GateTargets, targets_of
+from konductor_webhook.validation.gate_cycles import refuse_cycle, targets_of
 
 if TYPE_CHECKING:
+    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
@@ -110,19 +111,20 @@ class GateLookup:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    async def check(self, search: GateSearch) -> tuple[str, ...]:
-        """Finish a search, and return its warnings. Raises `InvalidInput` to refuse; failed lookups are only logged."""
+    async def check(self, search: CycleSearch) -> None:
+        """Finish a search. Raises `InvalidInput` if it finds a cycle; failed lookups are only logged."""
         try:
             async with asyncio.timeout(SEARCH_TIMEOUT):
-                for gate in search.unread():
-                    search.targets[gate] = await self._targets(gate)
+                while search.pending:
+                    gate = search.next()
+                    search.add(gate, await self._targets(gate))
         except TimeoutError:
             log.warning("a gate was not checked for dependency cycles: no answer within %g s", SEARCH_TIMEOUT)
         except ApiError as error:
             log.warning("a gate was not checked for dependency cycles: %s", error)
-        return search.conclude()
+        refuse_cycle(search)
 
-    async def _targets(self, gate: ObjectRef) -> GateTargets:
+    async def _targets(self, gate: ObjectRef) -> list[ObjectRef]:
         """Return the Gates that a Gate waits for; none if it does not exist."""
         document = await self._cluster.object(gate)
-        return GateTargets() if document is None else targets_of(document, gate.namespace)
+        return [] if document is None else targets_of(document, gate.namespace)

@@ -26,6 +26,7 @@ from konductor_core.values.similar import kind_advice
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.open_barriers import open_barrier_warnings
+from konductor_webhook.kube.shared_barriers import shared_barrier_refusal
 from konductor_webhook.validation.guesses import guess_warnings, objects_to_read
 from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 from konductor_webhook.validation.templates import superseded_warning
@@ -118,6 +119,10 @@ class ObjectLookup:
     async def open_barriers(self, request: Request) -> list[str]:
         """Return a warning for each barrier of a new Job that an earlier run has left open."""
         return await open_barrier_warnings(self._cluster, request)
+
+    async def shared_barrier_refusal(self, request: Request) -> str:
+        """Return the refusal of a change after which two CronJobs are joined by a Barrier without keys; else ""."""
+        return await shared_barrier_refusal(self._cluster, request)
 
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
         """Return the references whose objects exist. Raises `ApiError`."""

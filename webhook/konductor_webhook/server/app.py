@@ -19,21 +19,22 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from konductor_core.errors import InvalidInput, KonductorError
+from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.installation import ID_NAMESPACE
-from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping
 from konductor_webhook.admit import gate_search, is_new_pod, mutate, validate
+from konductor_webhook.injection.connection import is_enabled, namespace_may_decide
 from konductor_webhook.injection.environment import PodJob
-from konductor_webhook.injection.inject import needs_no_redis
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.review import Verdict, answer, read
 from konductor_webhook.server.budget import Budget
-from konductor_webhook.server.configuration import MUTATE, VALIDATE
+from konductor_webhook.server.configuration import MUTATE, VALIDATE, is_sent_for_its_namespace
 from konductor_webhook.validation.templates import TEMPLATES, acquire_namespace, is_known, parse_annotations
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
+    from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
     from konductor_webhook.kube.deletions import TombstoneWriter
     from konductor_webhook.kube.lookups import GateLookup, JobLookup
@@ -57,6 +58,8 @@ CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 _OUTCOMES: Final = ("allowed", "changed", "refused", "malformed", "failed")
 _BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1.0)
+_ENABLED: Final = {"labels": {ENABLED_LABEL: "true"}}
+"""The metadata of a namespace in which all pods get the connection to Redis."""
 
 
 Namespaces: TypeAlias = "Callable[[str], Awaitable[dict[str, Any] | None]]"
@@ -115,6 +118,8 @@ class Server:
     metrics: Metrics = field(default_factory=Metrics)
     budget: Budget = field(default_factory=lambda: Budget(MAX_BODIES))
     """Lets a request wait while the bodies of the other reviews in progress are too large in sum."""
+    _enabled_namespaces: set[str] = field(default_factory=set, init=False)
+    """The namespaces that had the label `konductor.io/enabled=true` when they were last read for a pod."""
 
     def admission(self) -> web.Application:
         """Return the application for the API server."""
@@ -168,9 +173,8 @@ class Server:
         await self._read_installation()
         defaults = await self._with_limits(request)
         with suppress(InvalidInput):
-            # Such a pod gets the Redis password only if its namespace has opted in, so read the namespace's labels.
-            if needs_no_redis(KubeObject(request.object).annotations):
-                defaults = await self._with_namespace(request, defaults)
+            if namespace_may_decide(request.object, defaults.connect):  # which containers get the Redis password
+                defaults = replace(defaults, namespace=await self._enabled_label(request))
         if self.objects is not None:
             with suppress(InvalidInput):
                 # `windows` are the pod's semaphores that are rate limits. Their permits need no sidecar.
@@ -190,6 +194,22 @@ class Server:
                 warnings = await self.objects.pod_warnings(request.namespace, verdict.requested)
                 return _with_warnings(verdict, warnings)
         return verdict
+
+    async def _enabled_label(self, request: Request) -> Json:
+        """Return the metadata of a new pod's namespace, reduced to the label `ENABLED_LABEL`; empty if it is unknown.
+
+        The label is read for each pod, because a pod that follows `kubectl label` at once must see the change. If the
+        read fails, a namespace that was enabled at the last read still counts as enabled.
+        """
+        if is_sent_for_its_namespace(request.object):
+            return _ENABLED
+        metadata = (await self._with_namespace(request, self.defaults)).namespace
+        if is_enabled(metadata):
+            self._enabled_namespaces.add(request.namespace)
+        elif metadata:
+            self._enabled_namespaces.discard(request.namespace)
+            return {"labels": {}}
+        return _ENABLED if request.namespace in self._enabled_namespaces else {}
 
     async def _read_installation(self) -> None:
         """Put this cluster's ID into `defaults`. The ID never changes, so one successful read is enough.
@@ -222,23 +242,27 @@ class Server:
             if warnings:
                 return Verdict(warnings=warnings)
         verdict = validate(request, await self._defaults_in(request))
-        if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
-            verdict, barrier_warnings = await asyncio.gather(
-                self._with_references(self.objects, request, verdict), self.objects.open_barriers(request)
+        if self.objects is not None and verdict.refusal is None:
+            verdict, barrier_warnings, barrier_refusal = await asyncio.gather(
+                self._with_references(self.objects, request, verdict),
+                self.objects.open_barriers(request),
+                self.objects.shared_barrier_refusal(request),
             )
-            return _with_warnings(verdict, barrier_warnings)
+            if barrier_refusal:
+                return Verdict(refusal=barrier_refusal)
+            verdict = _with_warnings(verdict, barrier_warnings)
 
-        # A Gate with a new spec is checked for dependency cycles through the cluster's other Gates.
+        # A new or changed Gate is checked for dependency cycles through the cluster's other Gates.
         if self.gates is None or verdict.refusal is not None:
             return verdict
         search = gate_search(request)
         if search is None:
             return verdict
         try:
-            cycle_warnings = await self.gates.check(search)
+            await self.gates.check(search)
         except InvalidInput as error:
             return Verdict(refusal=error.message)
-        return verdict.with_new_warnings(cycle_warnings)
+        return verdict
 
     async def _with_references(self, objects: ObjectLookup, request: Request, verdict: Verdict) -> Verdict:
         """Return the verdict on a new or changed template, with the checks of the objects that it names.
@@ -247,9 +271,9 @@ class Server:
         `hold-until` might never end the hold. An update that keeps `acquire-namespace` only gets a warning. So a
         workload can still be changed, for example suspended, after that namespace has stopped sharing its locks.
         """
-        where = TEMPLATES[request.kind]
+        where = TEMPLATES.get(request.kind)
         # `is_known`: the template was checked before, in the workload that owns this one, or before this update.
-        if request.operation == "DELETE" or is_known(where, request.object, request.old):
+        if where is None or request.operation == "DELETE" or is_known(where, request.object, request.old):
             return verdict
         requested = parse_annotations(where, request.object)
         try:

@@ -7,7 +7,7 @@ While the webhook is down, pods with Konductor's annotations are refused (`Fail`
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.models.registry import SPECS
 from konductor_core.pods.annotations import (
@@ -24,10 +24,15 @@ from konductor_core.pods.annotations import (
     Annotation,
 )
 from konductor_core.values.identity import GROUP, VERSION
-from konductor_webhook.injection.copies import MARKS
+from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.shapes import mapping, named
+from konductor_webhook.injection.copies import MARKS, has_marks
 from konductor_webhook.validation.objects import IN_USE
 
-__all__ = ["MUTATE", "SERVICE_PORT", "VALIDATE", "configurations"]
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+__all__ = ["MUTATE", "SERVICE_PORT", "VALIDATE", "configurations", "ignored_namespaces", "is_sent_for_its_namespace"]
 
 MUTATE: Final = "/mutate"
 VALIDATE: Final = "/validate"
@@ -71,6 +76,15 @@ def configurations(namespace: str, labels: dict[str, str] | None = None) -> tupl
     )
 
 
+def ignored_namespaces(own_namespace: str) -> dict[str, list[str]]:
+    """Return the labels of the namespaces for which the webhook is not called, each with its values."""
+    return {
+        _NAMESPACE_NAME_LABEL: sorted({"kube-system", own_namespace}),
+        ENABLED_LABEL: [*FALSE],
+        _AKS_MANAGED: ["aks"],
+    }
+
+
 def _configuration(kind: str, webhooks: list[Json], labels: dict[str, str] | None) -> Json:
     metadata = {"name": WEBHOOK, "annotations": {_AKS_OPT_OUT: "true"}, "labels": _LABELS if labels is None else labels}
     return {"apiVersion": _API, "kind": kind, "metadata": metadata, "webhooks": webhooks}
@@ -82,9 +96,9 @@ def _pods(namespace: str) -> Json:
     Both are refused while the webhook is down.
     """
     # `MARKS` are environment variables by which a copy of an injected pod is recognised.
-    has_marks = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
+    marked = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
     is_bare = "!has(object.metadata.ownerReferences) && type(object.spec.containers) == list"
-    is_copy = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {has_marks})"
+    is_copy = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {marked})"
     return {
         **_webhook(namespace, "pods", MUTATE, "Fail"),
         "rules": [_rule("", VERSION, ["CREATE"], "pods")],
@@ -114,6 +128,17 @@ def _environment(namespace: str) -> Json:
         "matchConditions": [{"name": "unchanged", "expression": expression}],
         "reinvocationPolicy": "IfNeeded",
     }
+
+
+def is_sent_for_its_namespace(pod: Mapping[str, Any]) -> bool:
+    """Return whether only the webhook of `_environment` matches a pod, which proves that its namespace is enabled.
+
+    Raises `InvalidInput` for a malformed pod.
+    """
+    sent = KubeObject(pod)
+    is_annotated = any(name.startswith(PREFIX) for name in mapping(sent.metadata, "annotations", "metadata."))
+    is_copy = not sent.owners and any(has_marks(container) for container in named(sent.spec, "containers", "spec."))
+    return not (is_annotated or is_copy)
 
 
 def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, ...]]) -> Json:
@@ -173,11 +198,12 @@ def _ended_pods(namespace: str) -> Json:
     """Return the webhook for deletions of injected pods that may need a tombstone.
 
     Those are all failed pods. They are also the pods that may have succeeded, if a barrier or wait group counts them,
-    or if Konductor can stop them.
+    or if Konductor has stopped them or their sidecars may have.
     """
     annotations = "oldObject.metadata.?annotations.orValue({})"
-    names = [str(name) for name in (*ARRIVES.values(), Annotation.ON_LOST, STOPPED)]
-    arrives_or_stops = f"{annotations}.exists(k, k in {names})"
+    names = [str(name) for name in (*ARRIVES.values(), STOPPED)]
+    signals = f"{annotations}[?'{Annotation.ON_LOST}'].orValue('').contains('signal')"
+    arrives_or_stops = f"({annotations}.exists(k, k in {names}) || {signals})"
     phase = "oldObject.?status.?phase.orValue('')"
     # With `main-container`, a pod may have succeeded while its other containers still run.
     may_have_succeeded = f"{phase} == 'Succeeded' || '{Annotation.MAIN_CONTAINER}' in {annotations}"
@@ -203,9 +229,8 @@ def _deletions(namespace: str, group: str, resource: str, expression: str) -> Js
 
 def _webhook(namespace: str, name: str, path: str, policy: str) -> Json:
     """Return the fields that all of Konductor's webhooks share. `policy` is the `failurePolicy`."""
-    excluded = {"key": _NAMESPACE_NAME_LABEL, "operator": "NotIn", "values": sorted({"kube-system", namespace})}
-    opted_out = {"key": ENABLED_LABEL, "operator": "NotIn", "values": [*FALSE]}
-    managed = {"key": _AKS_MANAGED, "operator": "NotIn", "values": ["aks"]}
+    ignored = ignored_namespaces(namespace)
+    terms = [{"key": label, "operator": "NotIn", "values": values} for label, values in ignored.items()]
     return {
         "name": f"{name}.webhook.{GROUP}",
         "admissionReviewVersions": ["v1"],
@@ -214,7 +239,7 @@ def _webhook(namespace: str, name: str, path: str, policy: str) -> Json:
         },
         "failurePolicy": policy,
         "matchPolicy": "Equivalent",
-        "namespaceSelector": {"matchExpressions": [excluded, opted_out, managed]},
+        "namespaceSelector": {"matchExpressions": terms},
         "sideEffects": "None",
         "timeoutSeconds": 5,
     }

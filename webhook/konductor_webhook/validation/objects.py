@@ -7,24 +7,22 @@ with a name. A gate's *verdict* is the result of its conditions.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.cycles import CYCLE_ADVICE, CycleSearch
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.models import SPECS, BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.permits import LockSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import MIN_KEPT_TTL, to_ms, to_text
-from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
+from konductor_core.values.identity import API_VERSION, Kind
 from konductor_core.values.shapes import mapping
 
 if TYPE_CHECKING:
     from konductor_core.models import Spec
     from konductor_core.values.shapes import Json
 
-__all__ = ["IN_USE", "check_deletion", "check_object", "referred", "refuse_cycle", "search_from"]
+__all__ = ["IN_USE", "check_deletion", "check_object"]
 
 LEASED: Final = (SemaphoreSpec, LockSpec)
 """The specs that have a TTL."""
@@ -78,33 +76,15 @@ def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
     holders, busy_keys, waiting = (count if isinstance(count, int) else 0 for count in counts)
     warnings = []
     if holders or busy_keys:
-        usage_text = f"{busy_keys} keys in use" if busy_keys else f"{holders} holder{'s' * (holders > 1)}"
-        warnings.append(f"{name} has {usage_text}: leases stay valid only if it is created again within a minute")
+        keys_text = f"{busy_keys} key{'s' * (busy_keys > 1)} in use"
+        usage_text = keys_text if busy_keys else f"{holders} holder{'s' * (holders > 1)}"
+        warnings.append(
+            f"{name} has {usage_text}: pods keep the locks of their annotations, but programs keep theirs only if it "
+            "is created again within a minute"
+        )
     if waiting:
         warnings.append(f"{name} has {waiting} waiter{'s' * (waiting > 1)}: they wait until it is created again")
     return tuple(f"konductor: {warning}" for warning in warnings)
-
-
-def search_from(document: Json, namespace: str) -> CycleSearch:
-    """Return a search for dependency cycles that starts at a gate, along conditions with `type: Gate`."""
-    name = mapping(document, "metadata").get("name")
-    return CycleSearch(ObjectRef(Kind.GATE, namespace, str(name or "")), referred(document, namespace))
-
-
-def referred(document: Json, namespace: str) -> list[ObjectRef]:
-    """Return the gates that a gate of this namespace names with `type: Gate`. Malformed conditions are skipped."""
-    conditions = mapping(document, "spec").get("conditions")
-    return [
-        ObjectRef(Kind.GATE, str(condition.get("namespace") or namespace), str(condition.get("name")))
-        for condition in (conditions if isinstance(conditions, list) else [])
-        if isinstance(condition, Mapping) and condition.get("type") == Kind.GATE
-    ]
-
-
-def refuse_cycle(search: CycleSearch) -> None:
-    """Raise `InvalidInput` if the search has found a dependency cycle."""
-    if search.cycle:
-        raise InvalidInput(f"{search.describe()}: {CYCLE_ADVICE}")
 
 
 def _old_spec(kind: str, old: Json) -> Spec | None:

@@ -8,16 +8,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core import errors
 from konductor_core.check.check import check_alone
+from konductor_core.check.early_starts import selector_refusal
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan
 from konductor_core.pods.typo_warnings import run_warnings, selector_warnings
 from konductor_core.pods.variables import TemplateVariables, missing_values
+from konductor_core.rules.schedules import FIRST_CREATED
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
 from konductor_webhook.injection.checks import overrun
@@ -26,11 +29,12 @@ from konductor_webhook.injection.inject import inject
 from konductor_webhook.injection.limits import problems
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
+    from konductor_webhook.injection.inject import Injection
 
 __all__ = [
     "TEMPLATES",
@@ -38,6 +42,7 @@ __all__ = [
     "acquire_namespace",
     "inspect",
     "is_known",
+    "is_made_by_workload",
     "misplaced",
     "parse_annotations",
     "superseded_warning",
@@ -79,18 +84,20 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         return ()
     warnings = misplaced(document, where.template)
 
-    # Inject a pod made from the template, with stand-ins for what only real pods have: variables' values, and a Job.
     template = KubeObject(_at(document, where.template))
-    scheduled = _ANY_TIME if where.kind.endswith("Job") else NO_JOB.scheduled
-    variables = TemplateVariables(template.labels, template.annotations, scheduled)
-    try:
-        metadata = {**template.metadata, "annotations": variables.replaced()}
-        if where.kind.endswith("Job") and Annotation.HOLD_UNTIL in template.annotations:
-            metadata["ownerReferences"] = [_ANY_JOB]
-        injection = inject({**template.body, "metadata": metadata}, defaults)
-    except InvalidInput as error:
-        message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
-        raise InvalidInput(message, hint=error.hint) from None
+    injection, variables = _inject_template(where, document, defaults)
+    if injection.ambiguity:
+        ambiguity = variables.restored(injection.ambiguity)
+        # A workload that an operator creates has no author who could add `acquire-for`.
+        if not KubeObject(document).controller and _adds(attrgetter("ambiguity"), where, document, old, defaults):
+            raise InvalidInput(f"{'.'.join(where.template)}: {ambiguity}")
+        warnings.append(ambiguity)
+    if injection.false_arrival:
+        if _adds(attrgetter("false_arrival"), where, document, old, defaults):
+            raise InvalidInput(f"{'.'.join(where.template)}: {injection.false_arrival}")
+        warnings.append(injection.false_arrival)
+    if where.kind == "CronJob" and (refusal := selector_refusal(document)) and not selector_refusal(old):
+        raise InvalidInput(f"{'.'.join(where.template)}: {refusal}")
 
     if injection.requested.inject:  # the pods have not opted out
         missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
@@ -107,6 +114,40 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     return (*injection_warnings, *(f"konductor: {warning}" for warning in warnings))
 
 
+def _inject_template(where: Template, document: Json, defaults: Defaults) -> tuple[Injection, TemplateVariables]:
+    """Inject a pod made from a workload's template. Raises `InvalidInput` if the pod would be refused.
+
+    The pod has stand-ins for what only real pods have: the values of variables, and a Job.
+    """
+    template = KubeObject(_at(document, where.template))
+    scheduled = _ANY_TIME if where.kind.endswith("Job") else NO_JOB.scheduled
+    variables = TemplateVariables(template.labels, template.annotations, scheduled)
+    try:
+        metadata = {**template.metadata, "annotations": variables.replaced()}
+        if where.kind.endswith("Job") and Annotation.HOLD_UNTIL in template.annotations:
+            metadata["ownerReferences"] = [_ANY_JOB]
+        return inject({**template.body, "metadata": metadata}, defaults), variables
+    except InvalidInput as error:
+        message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
+        raise InvalidInput(message, hint=error.hint) from None
+
+
+def _adds(fault: Callable[[Injection], str], where: Template, document: Json, old: Json, defaults: Defaults) -> bool:
+    """Return whether this request adds a fault that the workload's template has. `fault` reads it from an injection.
+
+    That is not so if the template had the fault before, or if `koncli rerun` creates the workload.
+    """
+    if FIRST_CREATED in KubeObject(document).annotations:
+        return False
+    if not old:
+        return True
+    try:
+        earlier, _ = _inject_template(where, old, defaults)
+    except InvalidInput:  # this update repairs another fault
+        return False
+    return not fault(earlier)
+
+
 def missing_value_warning(value: str) -> str:
     """Return the warning for a template whose variable needs a `value` that its pods lack, such as `label version`."""
     return (
@@ -117,7 +158,7 @@ def missing_value_warning(value: str) -> str:
 
 def is_known(where: Template, document: Json, old: Json) -> bool:
     """Return whether a workload's template was checked before: in the workload that owns it, or before this update."""
-    return _is_made_by_another(document) or bool(old and _checked_parts(where, document) == _checked_parts(where, old))
+    return is_made_by_workload(document) or bool(old and _checked_parts(where, document) == _checked_parts(where, old))
 
 
 def parse_annotations(where: Template, document: Json) -> ParsedAnnotations:
@@ -140,8 +181,8 @@ _ANY_JOB: Final = {"kind": "Job", "name": "any", "uid": "any", "controller": Tru
 """Stands in for the owner reference of a Job's pods."""
 
 
-def _is_made_by_another(document: Json) -> bool:
-    """Return whether another workload, whose template was checked already, created the document."""
+def is_made_by_workload(document: Json) -> bool:
+    """Return whether a workload, whose template was checked already, created this pod or other workload."""
     return KubeObject(document).controller.get("kind") in _WORKLOAD_KINDS
 
 

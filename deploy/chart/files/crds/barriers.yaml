@@ -91,8 +91,9 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -166,8 +167,9 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id011
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
               onFailure: &id012
                 description: 'If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits.'
@@ -226,7 +228,37 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              missing: &id023
+                    attempt:
+                      description: The UID of its Job, with any index, or of its pod. Absent outside pods.
+                      type: string
+                    pool:
+                      description: The ID that the pods of its Job share, if that Job has no indexes.
+                      type: string
+                    work:
+                      description: The ID that its Job shares with its retries, if it is listed under a UID.
+                      type: string
+                    podUid:
+                      description: The UID of its pod, if that is a worker of a gang.
+                      type: string
+              repeated: &id023
+                description: The Jobs and pods that have not counted, because their work had counted.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    id:
+                      description: The arrival ID.
+                      type: string
+                    attempt:
+                      description: The UID of its Job, with any index, or of its pod. Absent outside pods.
+                      type: string
+                    pool:
+                      description: The ID that the pods of its Job share, if that Job has no indexes.
+                      type: string
+                    podUid:
+                      description: The UID of its pod, if that is a worker of a gang.
+                      type: string
+              missing: &id024
                 description: The Jobs and pods that are expected to arrive, and have not yet.
                 type: array
                 items:
@@ -238,7 +270,7 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              failures: &id024
+              failures: &id025
                 description: The participants that have failed, and were not started again.
                 type: array
                 items:
@@ -288,10 +320,10 @@ spec:
                     hasTriesLeft:
                       description: True if its annotation last-try is false.
                       type: boolean
-              isSuperseded: &id025
+              isSuperseded: &id026
                 description: True if it has failed or cannot open, only because of superseded work.
                 type: boolean
-              waiters: &id026
+              waiters: &id027
                 description: The waiters.
                 type: array
                 items:
@@ -313,16 +345,16 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id027
+              counters: &id028
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id028
+              progress: &id029
                 type: string
                 description: Arrivals and expected arrivals, such as 3/5.
-              blockedBy: &id029
+              blockedBy: &id030
                 type: string
                 description: The failed Job or pod without which it, or a key, cannot open.
               keys:
@@ -353,13 +385,14 @@ spec:
                     reopenedAt: *id020
                     arrivalsTotal: *id021
                     arrivals: *id022
-                    missing: *id023
-                    failures: *id024
-                    isSuperseded: *id025
-                    waiters: *id026
-                    counters: *id027
-                    progress: *id028
-                    blockedBy: *id029
+                    repeated: *id023
+                    missing: *id024
+                    failures: *id025
+                    isSuperseded: *id026
+                    waiters: *id027
+                    counters: *id028
+                    progress: *id029
+                    blockedBy: *id030
               keysTotal:
                 type: integer
                 format: int64

@@ -74,8 +74,9 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -140,8 +141,9 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id007
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
               maxBypass: &id008
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;

@@ -68,8 +68,9 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -123,8 +124,9 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id007
-                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
-                  leases; otherwise 168h.
+                description: A key is forgotten this long after its last use. Without it, the finished keys of a Once and
+                  the keys of a Mutex with KeepNewest or Replace are never forgotten. For other keys, the default is 1h for
+                  semaphores, locks and leases; otherwise 168h.
                 type: string
               onFailure: &id008
                 description: 'If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits.'
@@ -179,6 +181,15 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
+                    attempt:
+                      description: The UID of its Job, with any index, or of its pod. Absent outside pods.
+                      type: string
+                    pool:
+                      description: The ID that the pods of its Job share, if that Job has no indexes.
+                      type: string
+                    work:
+                      description: The ID that its Job shares with its retries, if it is listed under a UID.
+                      type: string
               finishedTotal: &id018
                 description: The number of named members that are done.
                 type: integer
@@ -203,7 +214,34 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              missing: &id021
+                    attempt:
+                      description: The UID of its Job, with any index, or of its pod. Absent outside pods.
+                      type: string
+                    pool:
+                      description: The ID that the pods of its Job share, if that Job has no indexes.
+                      type: string
+                    work:
+                      description: The ID that its Job shares with its retries, if it is listed under a UID.
+                      type: string
+              repeated: &id021
+                description: The Jobs and pods that have not counted, because their work had counted.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    id:
+                      description: The arrival ID.
+                      type: string
+                    attempt:
+                      description: The UID of its Job, with any index, or of its pod. Absent outside pods.
+                      type: string
+                    pool:
+                      description: The ID that the pods of its Job share, if that Job has no indexes.
+                      type: string
+                    podUid:
+                      description: The UID of its pod, if that is a worker of a gang.
+                      type: string
+              missing: &id022
                 description: The Jobs and pods that are expected to finish, and have not yet.
                 type: array
                 items:
@@ -215,7 +253,7 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              failures: &id022
+              failures: &id023
                 description: The participants that have failed, and were not started again.
                 type: array
                 items:
@@ -265,10 +303,10 @@ spec:
                     hasTriesLeft:
                       description: True if its annotation last-try is false.
                       type: boolean
-              isSuperseded: &id023
+              isSuperseded: &id024
                 description: True if it has failed or cannot open, only because of superseded work.
                 type: boolean
-              waiters: &id024
+              waiters: &id025
                 description: The waiters.
                 type: array
                 items:
@@ -290,13 +328,13 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id025
+              counters: &id026
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              blockedBy: &id026
+              blockedBy: &id027
                 type: string
                 description: The failed Job or pod without which it, or a key, cannot open.
               keys:
@@ -325,12 +363,13 @@ spec:
                     finishedTotal: *id018
                     membersTotal: *id019
                     members: *id020
-                    missing: *id021
-                    failures: *id022
-                    isSuperseded: *id023
-                    waiters: *id024
-                    counters: *id025
-                    blockedBy: *id026
+                    repeated: *id021
+                    missing: *id022
+                    failures: *id023
+                    isSuperseded: *id024
+                    waiters: *id025
+                    counters: *id026
+                    blockedBy: *id027
               keysTotal:
                 type: integer
                 format: int64

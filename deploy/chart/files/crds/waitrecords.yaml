@@ -139,6 +139,7 @@ spec:
                     - ControllerRevision
                     - Job
                     - Pod
+                    - CronJob
                   witness:
                     type: string
                     description: The ID under which outcomes name the owner.
@@ -147,3 +148,7 @@ spec:
                     description: The uids of further Jobs whose outcomes count.
                     items:
                       type: string
+                  since:
+                    type: string
+                    description: When the CronJob's own Job of the run had last succeeded.
+                    format: date-time

@@ -156,10 +156,10 @@ class AttemptCache:
         return [namespace for namespace, weight in weights.items() if namespace and weight >= tombstones.LIMIT]
 
     async def fetch_job(self, pod: Attempt) -> None:
-        """Read the Job of a pod that an earlier release has injected, unless that Job is known.
+        """Read the Job of a pod without `work`, unless that Job is known.
 
-        Such a pod has no `work`: the name, from the webhook, that a pod shares with its retries. So the Job's
-        `completions` decide the ID under which the pod is counted.
+        `work` is the name, from the webhook, that a pod shares with its retries. Pods of stored formats 1 and 2 lack
+        it, so the Job's `completions` decide the ID under which such a pod is counted.
         """
         if not pod.job_uid or pod.work or pod.is_template or pod.job_uid in self.jobs:
             return

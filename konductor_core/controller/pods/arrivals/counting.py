@@ -357,7 +357,7 @@ class ArrivalReporter:
             if target.on == "gang":
                 await self._store.run(barriers.withdraw(keys, participant, pod.uid))
             else:
-                # A pod that an earlier release has injected has no `work`, and has arrived under its own UID.
+                # A pod without the annotation `work`, as in formats 1 and 2, has arrived under its own UID.
                 arrived_as = participant if pod.work else Participant(pod.uid)
                 if await self._store.run(barriers.withdraw(keys, arrived_as)):
                     self._withdrawn[pod.uid].add(target.object)
@@ -406,8 +406,8 @@ class ArrivalReporter:
             return
         may_have_arrived_by_pod_uid = not pod.work and participant.uid != pod.uid
         if may_have_arrived_by_pod_uid and await self._store.run(pod_arrivals.has_arrived(keys, pod.uid)):
-            return  # an earlier release has counted the pod, and its Job is no longer there to say how
-        await self._arrive(place, entry, f"ended/{pod.uid}", renames=not needs_arrival)
+            return  # the pod counts under its own UID, and its Job is no longer there to say for which work
+        await self._arrive(place, entry, f"ended/{pod.uid}")
 
     async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: EpochStart) -> None:
         """Arrive for the stand-ins of one Job, unless Redis has already counted that Job or enough of its pods."""
@@ -422,12 +422,12 @@ class ArrivalReporter:
         if attempt_record.has_counted or (attempt_record.pods >= len(stand_ins) and not pod.index):
             return
         for entry in stand_ins:
-            await self._arrive(place, entry, f"ended/{entry.participant.uid}", renames=False)
+            await self._arrive(place, entry, f"ended/{entry.participant.uid}")
 
-    async def _arrive(self, place: ObjectRef, entry: Entry, request: str, *, renames: bool) -> None:
+    async def _arrive(self, place: ObjectRef, entry: Entry, request: str) -> None:
         """Arrive for an entry. If that has no effect, write an Event about the pod, or about a stand-in's Job.
 
-        With `renames`, an arrival that Redis has under a UID gets the ID of its work. Raises `NotFound`.
+        Raises `NotFound`.
         """
         pod, _, participant = entry
         keys = keys_of(place)
@@ -441,8 +441,8 @@ class ArrivalReporter:
         ended_ms[work] = max(ended_ms.get(work, 0), pod.ended_ms)
         try:
             # Redis answers a repeated request ID with its first reply for a minute. So `request` differs from the
-            # `pod/<uid>` of earlier releases, whose call did not record the work.
-            arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, renames=renames))
+            # `pod/<uid>` of formats 1 and 2, whose stored reply is that of a call that recorded no work.
+            arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request))
         except (BelowZero, InvalidInput) as error:  # `InvalidInput` means a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._recorder.emit(subject, subject_uid, "NotCounted", text)

@@ -4,7 +4,8 @@ A pod with a sidecar (its *keeper*) is compared:
 
 - when this replica becomes the leader, because the loss may have happened while no replica was active;
 - when its app starts after a restart of the keeper, because a kubelet can skip the acquire container after a reboot;
-- when its keeper reports the loss of a lease that the controller has never seen in Redis.
+- when its keeper reports the loss of a lease that the controller has never seen in Redis;
+- when its lock was reset or created again, which the keeper would notice only at its next renewal.
 
 A pod without a sidecar has *bound* leases, and reports nothing. A new leader compares it too. It is also compared when
 its scheduling gate is removed, every few minutes, and after each break in the connection to Redis, which may have been
@@ -24,7 +25,7 @@ from konductor_core.flows.maintenance import namespace_markers, reclaiming
 from konductor_core.flows.protocol import objects
 from konductor_core.models import PermitStatus, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
-from konductor_core.values.guests import holder_in
+from konductor_core.rules.lifecycle.placeholders import holder_names
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -134,8 +135,8 @@ class LeaseAuditor:
         Return False if the lease is missing, and the object's history does not say why.
         """
         # The usual case: a live lease under one of the pod's holder names.
-        holder_names = _holder_names(pod, ref.namespace)
-        for holder in holder_names:
+        names = holder_names(pod)
+        for holder in names:
             if lease := await self._store.run(reclaiming.lease_of(keys_of(ref), holder)):
                 token, since_ms = lease
                 self._lost_leases.hold(pod.uid, ref, holder, token, since_ms)
@@ -150,13 +151,13 @@ class LeaseAuditor:
             return True  # a rate limit only counts starts, so there is no lease to lose
         listed_leases = status.holders if isinstance(status, PermitStatus) else ()
         for listed in listed_leases:
-            if listed.holder in holder_names or any(user.uid == pod.uid for user in listed.users):
+            if listed.holder in names or any(user.uid == pod.uid for user in listed.users):
                 self._lost_leases.hold(pod.uid, ref, listed.holder, listed.token, listed.since_ms)
                 return True
 
         # The lease is gone. The history may say how it ended.
         history = await self._store.run(objects.events(keys_of(ref), MAX_HISTORY_EVENTS, None))
-        end_event = _last_end(history, holder_names, pod.uid)
+        end_event = _last_end(history, names, pod.uid)
         if end_event is None:
             return False
         if cause := cause_of(end_event):
@@ -173,22 +174,16 @@ def _runs_under_leases(pod: Pod) -> bool:
     return pod.containers.app_runs or bool(pod.lease_use.init)
 
 
-def _holder_names(pod: Pod, namespace: str) -> list[str]:
-    """Return the holder names under which a pod may have leases in a namespace.
-
-    A pod with `hold-until` uses the name of its hold, and its own name once the hold has ended.
-    """
-    own_name = holder_in(namespace, pod.key.namespace, pod.requested.holder_of(pod.key.name, pod.uid, pod.node))
-    return [pod.hold, own_name] if pod.hold else [own_name]
-
-
 def _last_end(history: Sequence[Event], holders: list[str], uid: str) -> Event | None:
     """Return the event that has ended the last lease of a pod, or the later report of the pod's keeper."""
+    end_of_epoch = None  # it has ended the lease unless an earlier event has
     for event in reversed(history):
         if event.type == "lost" and pod_of_loss(event.detail or "") == uid:
             return event
         if event.holder in holders and event.type in _LEASE_END_EVENTS:
             return event
         if event.holder in holders and event.type == "granted":
-            break
+            return end_of_epoch
+        if event.type in {"reset", "deleted"}:
+            end_of_epoch = event
     return None

@@ -1,11 +1,12 @@
-"""Handles pods that have lost a lease: writes an Event, and deletes the pod if nothing else would stop it.
+"""Handles pods that have lost a lease: writes an Event, and stops the pod if nothing else would stop it.
 
 The pod's `on-lost` annotation says whether it should stop. Normally its sidecar (the *keeper*) reports the loss, but
 the keeper may be down or cut off. So a lease that the pod's annotations acquire also counts as lost without a report:
 if it expires, if it is released by force, or if its object begins a new epoch.
 
 An *epoch* lasts until the object is reset or created again. A *snapshot* (`status`) is the state of an object, as read
-from Redis. A lease's `token` is its fencing token, which is higher for each new holder.
+from Redis. A lease's `token` is its fencing token, which is higher for each new holder. A *placeholder*
+is a lease that keeps the permits of a pod whose own lease could not be restored after data loss.
 """
 
 from __future__ import annotations
@@ -14,30 +15,34 @@ import logging
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.controller.pods.stopping.stopping import stop_pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, Annotation
 from konductor_core.rules.lifecycle.decisions import stop_after_loss
+from konductor_core.rules.lifecycle.placeholders import placeholder_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
-    from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Event
     from konductor_core.models.objects import Status
+    from konductor_core.rules.lifecycle.decisions import Stop
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["LostLeaseHandler", "cause_of"]
 
 log = logging.getLogger(__name__)
+
+NEW_EPOCH: Final = "the object was reset or made anew"
+"""The cause of a loss."""
 
 
 class _Lease(NamedTuple):
@@ -46,6 +51,8 @@ class _Lease(NamedTuple):
     holder: str
     token: int
     since_ms: int = 0
+    has_ended: bool = False
+    """True if a later snapshot of the same epoch has shown that the pod no longer has it."""
 
 
 @dataclass(slots=True)
@@ -68,11 +75,11 @@ class LostLeaseHandler:
     """
 
     def __init__(
-        self, cache: ClusterCache, api: KubernetesClient, recorder: EventRecorder, nodes: UnreadyNodes
+        self, cache: ClusterCache, stopper: HolderStopper, recorder: EventRecorder, nodes: UnreadyNodes
     ) -> None:
         self._cache = cache
         self._nodes = nodes
-        self._api = api
+        self._stopper = stopper
         self._recorder = recorder
         self._queue = object_queue(self._report_and_stop, workers=4)
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
@@ -86,6 +93,8 @@ class LostLeaseHandler:
         """Handlers that get a pod whose leases must be compared with Redis. For example, the pod is reported to have
         lost a lease that its annotations acquire, but that no snapshot has shown.
         """
+        self.awaits_placeholder: Callable[[str, ObjectRef], bool] = lambda _uid, _ref: False
+        """Returns whether the pod with a UID gets a placeholder at an object as soon as it is seen to have started."""
         cache.pods.event_handlers.append(self._pod_changed)
         nodes.event_handlers.append(self._node_changed)
 
@@ -106,7 +115,7 @@ class LostLeaseHandler:
         for uid, losses in self._lost.items():
             pod = self._live_pod(uid)
             # A pod needs no lease once it has released early: after its init containers, or when it became ready.
-            if pod is None or pod.lease_use.has_released:
+            if pod is None or pod.has_released_early:
                 continue
             if any(ref in pod.acquires for ref in losses):
                 counts[pod.key.namespace] += 1
@@ -116,6 +125,17 @@ class LostLeaseHandler:
         """Return whether a pod is known to have lost its lease of an object."""
         return ref in self._lost.get(uid, ())
 
+    def has_ended(self, uid: str, ref: ObjectRef) -> bool:
+        """Return whether a pod is known to have had a lease of an object, and to have it no longer."""
+        return self._has_held(uid, ref) and self._held[uid][ref].has_ended
+
+    def _has_held(self, uid: str, ref: ObjectRef) -> bool:
+        return ref in self._held.get(uid, ())
+
+    def _has_placeholder(self, pod: Pod, ref: ObjectRef) -> bool:
+        """Return whether the last lease that a pod is known to have had of an object is a placeholder."""
+        return self._has_held(pod.uid, ref) and self._held[pod.uid][ref].holder == placeholder_name(pod)
+
     def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Record which pods hold leases of an object, and find the leases that a new epoch has ended."""
         self._drop_unknown_pods(ref)
@@ -124,7 +144,18 @@ class LostLeaseHandler:
         for lease in sorted(status.holders, key=attrgetter("token")):
             for user in lease.users:
                 self.hold(user.uid, ref, lease.holder, lease.token, lease.since_ms)
+        self._note_ends(ref, status)
         self._check_epoch(ref, status)
+
+    def _note_ends(self, ref: ObjectRef, status: PermitStatus) -> None:
+        """Mark the leases of this epoch as ended that a complete snapshot no longer lists."""
+        if ref not in self._objects or len(status.holders) != status.holders_total:
+            return
+        listed_uids = {user.uid for lease in status.holders for user in lease.users}
+        for uid in set().union(*self._objects[ref].uids.values()) - listed_uids:
+            lease = self._held[uid][ref]
+            if lease.since_ms >= status.created_ms:
+                self._held[uid][ref] = lease._replace(has_ended=True)
 
     def _drop_unknown_pods(self, ref: ObjectRef) -> None:
         """Forget the leases of an object whose pods are not in the cluster cache.
@@ -149,13 +180,23 @@ class LostLeaseHandler:
         for holder in former_holders:
             for pod, lease in self._pods_relying_on(ref, holder):
                 is_of_earlier_epoch = 0 < lease.since_ms <= status.created_ms
-                # A keeper that runs notices the new epoch by itself.
-                if is_of_earlier_epoch and not pod.containers.keeper_runs:
-                    self.lose(pod, ref, "the object was reset or made anew")
+                if not is_of_earlier_epoch:
+                    continue
+                # A keeper that runs may have released the lease just before. The history shows whether it has.
+                if pod.containers.keeper_runs and not self._has_placeholder(pod, ref):
+                    self._request_audit(pod)
+                else:
+                    self.lose(pod, ref, NEW_EPOCH)
 
     def hold(self, uid: str, ref: ObjectRef, holder: str, token: int, since_ms: int = 0) -> None:
         """Record a pod's lease of an object, unless the pod is known there under another holder name."""
         lease = _Lease(holder, token, since_ms)
+        # A placeholder follows the pod's own lease, and after a reboot the pod's own lease follows the placeholder.
+        pod = self._live_pod(uid)
+        if pod and self._has_held(uid, ref):
+            known = self._held[uid][ref]
+            if placeholder_name(pod) in {holder, known.holder} and token > known.token:
+                self._forget_lease(uid, ref)
         if uid and self._held[uid].get(ref, lease).holder == lease.holder:
             self._held[uid][ref] = lease
             self._objects[ref].uids[lease.holder].add(uid)
@@ -212,6 +253,9 @@ class LostLeaseHandler:
         pod = self._live_pod(uid or "")
         if pod is None:
             return
+        # The keeper cannot renew a placeholder, but no other holder gets the pod's permits, so the pod may work on.
+        if self._has_placeholder(pod, ref) or self.awaits_placeholder(pod.uid, ref):
+            return
         # All namespaces that share the locks of another can see the pod's UID. So a report counts only in the keys of
         # `pod.names`: the pod's own namespace, and that of its locks.
         if ref in self._held.get(pod.uid, ()) and ref.namespace in pod.names:
@@ -259,29 +303,30 @@ class LostLeaseHandler:
             self._queue.add(pod.key)
 
     async def _report_and_stop(self, ref: ObjectRef) -> None:
-        """Write an Event for each lease that a pod has lost, and delete the pod if it must stop."""
+        """Write an Event for each lease that a pod has lost, and stop the pod if it must stop."""
         pod = self._cache.pod(ref)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
         stop = stop_after_loss(pod)
         is_node_unready = pod.node in self._nodes
-        if not pod.is_active and not is_node_unready:
+        is_stopping = self._stopper.is_stopping(pod)
+        if is_stopping and not is_node_unready:
             return  # the kubelet is stopping the pod already
-        consequence = _describe_consequence(pod, is_stopped=bool(stop), is_node_unready=is_node_unready)
+        consequence = _describe_consequence(pod, stop, is_node_unready=is_node_unready)
         for lock_ref, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lock_ref.relative_to(pod.key.namespace)}: {cause}{consequence}"
             identity = f"{lock_ref} {bool(stop)} {is_node_unready}"
             await self._recorder.emit(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
-        if stop and pod.is_active:
-            await stop_pod(self._api, pod, stop)
+        if stop and not is_stopping:
+            await self._stopper.stop(pod, stop)
 
 
-def _describe_consequence(pod: Pod, *, is_stopped: bool, is_node_unready: bool) -> str:
+def _describe_consequence(pod: Pod, stop: Stop | None, *, is_node_unready: bool) -> str:
     """Return the end of the Event's message, which says what becomes of a pod that has lost a lease."""
-    if is_stopped and pod.requested.on_lost == "continue":
+    if stop and pod.requested.on_lost == "continue":
         text = "; the pod is being deleted, because it has not started yet"
-    elif is_stopped:
-        text = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
+    elif stop:
+        text = f"; the pod is being {'stopped' if stop.keeps_pod else 'deleted'}, as {Annotation.ON_LOST} asks"
     elif pod.requested.on_lost == "continue":
         text = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
     else:
@@ -298,5 +343,7 @@ def cause_of(event: Event) -> str:
         "lost": f"its keeper reports that {reason_of_loss(event.detail or '')}",
         "force-released": f"it was released by force, {event.detail}",
         "expired": "it expired without a renewal",
+        "reset": NEW_EPOCH,
+        "deleted": NEW_EPOCH,
     }
     return causes.get(event.type, "")

@@ -73,7 +73,7 @@ class KeyRenewer:
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Renew an object's keys now if it is new or its `keyTTL` has changed: the planned renewal may be too late."""
-        ttl_ms = status.spec.key_ttl_ms if status else None
+        ttl_ms = status.spec.effective_key_ttl_ms if status else None
         if ttl_ms is None:
             self._key_ttls_ms.pop(ref, None)
         elif self._key_ttls_ms.get(ref) != ttl_ms:

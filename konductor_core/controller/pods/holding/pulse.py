@@ -29,8 +29,6 @@ __all__ = ["ControllerHeartbeat"]
 
 log = logging.getLogger(__name__)
 
-PULSE_INTERVAL_S: Final = 1.5
-"""Seconds between two pulses. The functions take 5 s without one for an outage."""
 MAX_CONCURRENT_PULSES: Final = 16
 """The most namespaces whose calls are under way together."""
 SECRET_DELAY_MS: Final = 3 * MINUTE
@@ -65,7 +63,7 @@ class ControllerHeartbeat:
             except Unavailable as error:
                 log.debug("cannot send the pulse: %s", error)
             with suppress(TimeoutError):
-                async with asyncio.timeout(PULSE_INTERVAL_S):
+                async with asyncio.timeout(pulse.INTERVAL_S):
                     await self._has_new_namespace.wait()
 
     async def await_move(self, namespace: str) -> None:

@@ -46,6 +46,8 @@ class KnownPods:
         """When each known pod outside the cluster cache was last seen, by UID and oldest first."""
         self.stopped: set[str] = set()
         """The UIDs of the pods whose containers were known to have stopped when they left the cluster cache."""
+        self.grace_ms: dict[str, int] = {}
+        """By UID, the termination grace period of each other pod that has left the cluster cache."""
         self._notes: WorkQueue[tuple[str, str]] = WorkQueue(
             self._write_note, workers=2, group=itemgetter(0), outages=(Unavailable,)
         )
@@ -64,6 +66,8 @@ class KnownPods:
             self.add(before.uid, ref)
             if before.has_stopped:
                 self.stopped.add(before.uid)
+            else:
+                self.grace_ms[before.uid] = before.grace_ms
 
     def add(self, uid: str, ref: ObjectRef) -> None:
         """Remember a pod of this cluster, and forget those that have not been seen for long."""
@@ -78,6 +82,7 @@ class KnownPods:
             forgotten_uid, _ = self._last_seen.popitem(last=False)
             del self.refs_by_uid[forgotten_uid]
             self.stopped.discard(forgotten_uid)
+            self.grace_ms.pop(forgotten_uid, None)
 
     def keep_noted(self, namespace: str, uid: str, *, again: bool = False) -> None:
         """Keep a note about a known pod in a namespace where it has permits, for as long as it has any.

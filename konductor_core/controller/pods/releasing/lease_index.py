@@ -151,8 +151,8 @@ class LeaseIndex:
         # A holder name that claims another namespace counts only where guests are expected.
         if entry.namespace and not has_guests:
             return ObjectRef("Pod", key.namespace, "")
-        # In a namespace with guests, a holder that names no namespace may still be a guest, if its client is of an
-        # earlier release.
+        # In a namespace with guests, a holder that names no namespace may still be a guest: leases of stored formats
+        # 1 and 2 name none, and neither does a client that finds its pod's UID but not its pod's namespace.
         if has_guests and uid and not entry.namespace:
             return ObjectRef("Pod", key.namespace, "")
         if not pod_name and not uid:

@@ -7,7 +7,9 @@ last for their TTL. The queued requests of ended pods are cancelled too. A *hold
 
 A *bound* lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or
 one termination grace period after the pod has vanished without that report. With `early-release: ready`, it ends as
-soon as `ReadinessRecorder` has recorded the release on the pod.
+soon as `ReadinessRecorder` has recorded the release on the pod. A *placeholder* is a bound lease that stands for one
+that could not be restored after data loss. It also ends when its pod no longer works under the lock. So does a lease
+that `LeaseGuard` has bound, because the keeper that has failed to renew it may also fail to release it.
 
 A *snapshot* (`status`) is the state of a lock or semaphore, as read from Redis. A holding's `key` is the `ObjectRef` of
 that object. A *note* in Redis says that a pod is of this cluster, for a replica that starts after the pod has gone.
@@ -28,11 +30,14 @@ from konductor_core.controller.pods.releasing.lease_index import LeaseIndex, Lea
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
-from konductor_core.flows.acquisition.binding import SHORTEST_GRACE, release_when_ready
+from konductor_core.flows.acquisition.binding import SHORTEST_GRACE, release_early
 from konductor_core.flows.maintenance import presence, reclaiming
+from konductor_core.flows.maintenance.restore import release_placeholder
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
+from konductor_core.rules.lifecycle.placeholders import holder_names, placeholder_name, works_under_leases
 from konductor_core.values.process import Owner
+from konductor_core.values.results import SUCCEEDED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -145,11 +150,13 @@ class LeaseReclaimer:
                 self._known_pods.keep_noted(namespace, holding.uid, again=True)
 
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        """Queue a pod with holdings that has ended, is gone, was replaced, or has just recorded its release."""
+        """Queue a pod with holdings that has ended, is gone, was replaced, or has just released."""
         is_replaced = before is not None and after is not None and before.uid != after.uid
         had_released = before is not None and before.lease_use.is_release_recorded
         has_just_released = after is not None and after.lease_use.is_release_recorded and not had_released
         if after is not None and not (after.ended or is_replaced or has_just_released):
+            if any(_is_needless(holding, after) for holding in self._lease_index.of(ref)):
+                self._queue.add(ref)
             return
         # The pod has ended, is gone, or has released. If it had bound leases until now, keep them for the check.
         if self._is_running and before and before.bound_leases and not before.ended and not had_released:
@@ -171,7 +178,8 @@ class LeaseReclaimer:
         """
         pod = self._cache.pod(holding.pod)
         if pod is not None:
-            return not pod.ended and holding.uid in {"", pod.uid} and not _is_released(holding, pod)
+            is_needless = _is_released(holding, pod) or _is_needless(holding, pod)
+            return not pod.ended and holding.uid in {"", pod.uid} and not is_needless
         uid = self._unwatched.get(holding.pod)
         return uid is not None and holding.uid in {"", uid}
 
@@ -291,7 +299,12 @@ class LeaseReclaimer:
         elif self._has_pod_ended(holding, pod):
             return await self._end_lease(holding, pod)
         elif _is_released(holding, pod):
-            await self._release(holding)
+            await self._release(holding, Owner(holding.pod.name, holding.uid), "its pod is ready", SUCCEEDED)
+        elif pod and _is_left_by_keeper(holding, pod):
+            result = SUCCEEDED if pod.lease_use.has_released else pod.origin.result.state
+            await self._release(holding, Owner(pod.key.name, pod.uid, pod.node), "its pod no longer needs it", result)
+        elif _is_needless_placeholder(holding, pod):
+            await self._store.run(release_placeholder(keys_of(holding.key), holding.holder, holding.token))
         else:
             self._known_pods.keep_noted(holding.key.namespace, holding.uid)
         return 0.0
@@ -320,7 +333,7 @@ class LeaseReclaimer:
         if is_bound:
             has_stopped = pod.has_stopped if pod else lease.uid in self._known_pods.stopped
             if not has_stopped:
-                grace_left_s = self._grace_left(lease)
+                grace_left_s = self._grace_left(lease, pod)
                 if grace_left_s:
                     return grace_left_s
         else:
@@ -335,16 +348,19 @@ class LeaseReclaimer:
             log.info("%s: released the lease of %s, because its pod has ended", lease.key, lease.holder)
         return 0.0
 
-    async def _release(self, lease: LeaseOrRequest) -> None:
-        """Release the bound lease of a pod with `early-release: ready` that has been ready."""
-        owner = Owner(lease.pod.name, lease.uid)
-        if await self._store.run(release_when_ready(keys_of(lease.key), lease.holder, lease.token, owner)):
-            log.info("%s: released the lease of %s, because its pod is ready", lease.key, lease.holder)
+    async def _release(self, lease: LeaseOrRequest, owner: Owner, reason: str, result: str) -> None:
+        """Release the bound lease of a pod that runs on without it. `reason` and `result` go into the history."""
+        flow = release_early(keys_of(lease.key), lease.holder, lease.token, owner, reason=reason, result=result)
+        if await self._store.run(flow):
+            log.info("%s: released the lease of %s, because %s", lease.key, lease.holder, reason)
 
-    def _grace_left(self, lease: LeaseOrRequest) -> float:
+    def _grace_left(self, lease: LeaseOrRequest, pod: Pod | None) -> float:
         """Return for how many more seconds the vanished pod of a bound lease may be shutting down."""
         now = asyncio.get_running_loop().time()
-        return max(0.0, self._vanished_at.setdefault(lease.uid, now) + lease.grace_ms / 1000 - now)
+        # koncli does not know the grace period of its pod, and records the default.
+        pod_grace_ms = pod.grace_ms if pod else self._known_pods.grace_ms.get(lease.uid, 0)
+        grace_s = max(lease.grace_ms, pod_grace_ms) / 1000
+        return max(0.0, self._vanished_at.setdefault(lease.uid, now) + grace_s - now)
 
     async def _end_request(self, wait: LeaseOrRequest, pod: Pod | None) -> None:
         """Cancel a queued request if its pod has ended. The pod's UID comes from the request's record in Redis."""
@@ -358,6 +374,25 @@ def _is_released(holding: LeaseOrRequest, pod: Pod | None) -> bool:
     if pod is None or holding.is_of_program:
         return False
     return pod.records_release(holding.key, holding.uid, holding.token)
+
+
+def _is_needless(holding: LeaseOrRequest, pod: Pod) -> bool:
+    """Return whether a holding is a bound lease of a pod with a keeper, and that pod runs on without needing it."""
+    return _is_left_by_keeper(holding, pod) or _is_needless_placeholder(holding, pod)
+
+
+def _is_left_by_keeper(holding: LeaseOrRequest, pod: Pod) -> bool:
+    """Return whether a holding is a bound lease of a pod's annotations, which the pod's keeper should have released."""
+    if holding.uid != pod.uid or not holding.grace_ms or holding.is_of_program or pod.is_bound:
+        return False
+    return pod.has_released_early and holding.key in pod.acquires and holding.holder in holder_names(pod)
+
+
+def _is_needless_placeholder(holding: LeaseOrRequest, pod: Pod | None) -> bool:
+    """Return whether a holding is the placeholder of a pod that has released its locks, or acquires them again."""
+    if pod is None or holding.uid != pod.uid or not holding.grace_ms:
+        return False
+    return holding.holder == placeholder_name(pod) and not works_under_leases(pod)
 
 
 def _is_cache_conclusive(holding: LeaseOrRequest, pod: Pod | None) -> bool:

@@ -205,7 +205,9 @@ def _describe_with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) 
     advice = "; ".join(
         f"{remedy.text if remedy.is_partial else remedy.type}: {remedy.command}" for remedy in safe_remedies
     )
-    if cause.type == "absent":
+    if cause.type == "node":
+        advice = "bring the node back, or switch it off and then delete the Node"
+    elif cause.type == "absent":
         first_remedy = cause.remedies[0]
         if not first_remedy.command:  # it names an object with a similar name
             advice = f"{first_remedy.type}: {first_remedy.text}"

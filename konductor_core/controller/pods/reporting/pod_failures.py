@@ -14,7 +14,7 @@ from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
 from konductor_core.rule_flows.superseded import are_superseded
-from konductor_core.values import legacy
+from konductor_core.values import termination_messages
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import RedisStore
@@ -78,7 +78,7 @@ class PodFailureReporter:
         if pod.failed_wait.code == Superseded.exit_code:
             return True
         # The init container's termination message names the object for which it has waited.
-        wait = legacy.object_in(pod.failed_wait.message)
+        wait = termination_messages.object_in(pod.failed_wait.message)
         return pod.can_fail and await self._store.run(are_superseded(pod.key.namespace, [wait]))
 
 

@@ -27,8 +27,9 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.stopping.start_timeout import judge_with_events
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
+from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
 from konductor_core.flows.acquisition import binding, parked
+from konductor_core.flows.acquisition.refusals import evicted
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.plan import Custody
 from konductor_core.rules.lifecycle.decisions import FailedStart
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.flows.acquisition.parked import ParkedState
     from konductor_core.flows.acquisition.permits import AcquireRequest
+    from konductor_core.flows.protocol.steps import Eviction
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.pods.grants import BoundLease
     from konductor_core.values.identity import ObjectRef
@@ -318,7 +320,7 @@ class ParkedRequestManager:
         try:
             if not self._is_invited(parked_pod):
                 raise not_shared(parked_pod.namespace, parked_pod.pod.key.namespace)
-            code = await self._store.run(parked.ask(parked_pod.request))
+            code, eviction = await self._store.run(parked.ask(parked_pod.request))
         except NotShared as error:
             parked_pod.due_at = self._now() + TOGETHER
             await self._emit_once(
@@ -332,17 +334,31 @@ class ParkedRequestManager:
             return
         except KonductorError as error:
             parked_pod.due_at = self._now() + REFUSED
-            await self._emit_once(parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}")
+            # Waiting may never end a denial, such as that at the limit of keys.
+            remedy = f"; {error.hint}" if isinstance(error, Denied) and error.hint else ""
+            message = f"cannot acquire {parked_pod.request.what}: {error}{remedy}"
+            await self._emit_once(parked_pod, "AcquireFailed", message)
             return
         if code in {Code.QUEUED, Code.ABSENT}:
             # A request for an object that does not exist (`ABSENT`) also waits, until the object is created.
             # The heartbeat is due at once, because only its reply shows whether the queue has granted the request.
             parked_pod.state, parked_pod.due_at = Code.QUEUED, 0.0
+        elif code == Code.GRANTED and eviction and _awaits_grant(parked_pod):
+            await self._give_back(parked_pod, eviction)
         elif code == Code.GRANTED:
             parked_pod.state, parked_pod.due_at = Code.GRANTED, self._now() + TOGETHER
             self._on_news(parked_pod.pod.key)
         else:  # another request with the same holder name is first
             parked_pod.due_at = self._now() + SAME_HOLDER
+
+    async def _give_back(self, parked_pod: _ParkedPod, eviction: Eviction) -> None:
+        """Return a gated pod's grant, because Redis has evicted keys. The pod asks again later."""
+        await self._store.run(parked.cancel(parked_pod.request, "cancelled"))
+        parked_pod.state = Code.ABSENT
+        parked_pod.is_ready = True
+        parked_pod.due_at = self._now() + REFUSED
+        error = evicted(parked_pod.request.what, eviction)
+        await self._emit_once(parked_pod, "AcquireFailed", f"{error}; {error.hint}")
 
     async def _give_up(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
         """Handle a request that has lost to other work: Redis has answered with `Superseded` or `LeaseLost`."""
@@ -369,7 +385,10 @@ class ParkedRequestManager:
                 parked.heartbeat(namespace, [pod.request.request for pod in parked_pods])
             )
             for parked_pod, parked_state in zip(parked_pods, parked_states, strict=True):
-                await self._apply_state(parked_pod, parked_state)
+                if parked_state.state == Code.GRANTED and parked_state.eviction and _awaits_grant(parked_pod):
+                    await self._give_back(parked_pod, parked_state.eviction)
+                else:
+                    await self._apply_state(parked_pod, parked_state)
                 done_count += 1
         finally:
             # After a failure or a cancellation, no further call would be planned for the remaining pods.
@@ -486,6 +505,11 @@ def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
         return None
     creation_order = pod.created_ms, len(pod.version), pod.version
     return _ParkedPod(pod, request, creation_order, is_ready=not (requested.conditions or requested.waits))
+
+
+def _awaits_grant(parked_pod: _ParkedPod) -> bool:
+    """Return whether the pod is gated, and no grant was passed on to those who remove its scheduling gate."""
+    return SCHEDULING_GATE in parked_pod.pod.gates and parked_pod.state not in {Code.GRANTED, BOUND, Code.SUPERSEDED}
 
 
 def _lacks_request(parked_pod: _ParkedPod) -> bool:

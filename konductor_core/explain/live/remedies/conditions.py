@@ -22,9 +22,8 @@ from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_po
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
 from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models.failures import command_line
-from konductor_core.models.gate import REPLICATED
+from konductor_core.models.gate import ABSENT, REPLICATED, observed_state
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.similar import behind_kind, kind_advice, similar_object
 
@@ -36,8 +35,9 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Wait
     from konductor_core.models import Check, GateStatus
 
-__all__ = ["advice_for", "meeting", "of_absent", "of_gate"]
+__all__ = ["BACKFILL_PAGE", "advice_for", "meeting", "of_absent", "of_gate"]
 
+BACKFILL_PAGE: Final = "docs/tasks/chain-cronjobs.md#backfill"
 EARLY_START: Final = "the waiters start although that work may not be done"
 """The risk of letting waiters start by hand."""
 _REQUIRED_OPTIONS: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
@@ -55,13 +55,12 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     # A missing object has no `summary` of its state. An absent one with a summary is a Job of another run.
     exists_in_another_run = condition.outlook == "absent" and bool(condition.summary)
     if condition.check.remedy:
-        yield Remedy(condition.check.remedy)
+        yield _of_deleted_job(graph, target, condition) or Remedy(condition.check.remedy)
     elif is_selector(target.name):
         listing = command_line("kubectl", "-n", target.namespace, "get", "jobs", f"--selector={target.name[1:-1]}")
         yield Remedy("see which Jobs have these labels", listing, "inspect")
         if condition.outlook == "absent":
-            same_run = "if the waiting pod has a run, only Jobs of that run count"
-            yield Remedy(f"apply the missing Jobs of {target.id}; {same_run}")
+            yield _supplying_selected(graph, target)
     elif exists_in_another_run:
         # That Job may be a migration that still runs, so no command deletes it.
         yield Remedy(f"see whether {target.id} has ended, and which run is newer", describe(target), "inspect")
@@ -83,6 +82,23 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
         if (target.kind, condition.summary) == ("Job", "Pending") and target not in graph.awaited_pods:
             pods = command_line("kubectl", "-n", target.namespace, "get", "pods", f"--selector=job-name={target.name}")
             yield Remedy("see why its pods do not run", pods, "inspect")
+
+
+def _of_deleted_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Remedy | None:
+    """Return the rerun of an awaited Job that has failed and was deleted, if its CronJob can make it again."""
+    is_failed_job = target.kind == "Job" and target.namespace == graph.namespace and condition.outlook == "failed"
+    cron_job = graph.failed_jobs.cron_job_of(target.name) if is_failed_job and not graph.is_local else ""
+    return after_correction(cron_job, rerun_of_job(graph, target)) if cron_job else None
+
+
+def _supplying_selected(graph: WaitGraph, selector: ObjectRef) -> Remedy:
+    """Return the step that creates the missing Jobs of a selector. A waiting Job with a run may need a backfill."""
+    text = f"apply the missing Jobs of {selector.id}; if the waiting pod has a run, only Jobs of that run count"
+    origins = (graph.origins.pods.get(wait.pod) for wait in graph.waiting_for(selector))
+    has_run = any(origin and origin.kind == "Job" and origin.run for origin in origins)
+    if has_run and not graph.is_local:
+        text += f". If CronJobs make them, and their time has passed, backfill the run: {BACKFILL_PAGE}"
+    return Remedy(text)
 
 
 def _of_absent_target(graph: WaitGraph, target: ObjectRef) -> list[Remedy]:
@@ -167,6 +183,9 @@ def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     elif Kind(ref.kind).opens and not ref.key:
         # Whether the waiters have a run is unknown until the object exists. So warn, instead of adding `--keyed`.
         risk = "without --keyed, it opens for all runs at once"
+    elif not Kind(ref.kind).opens:
+        # After a loss of data, Redis has no trace of the holders until a controller restores the resource.
+        risk = "if kubectl lists it, only a controller can restore its holders, and a new one grants beside them"
     options = [*_REQUIRED_OPTIONS.get(ref.kind, ())]
     if ref.key:
         options.append("--keyed")

@@ -94,12 +94,17 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
 
 
 def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:
-    """Yield the overrides that end leases without stopping their holders."""
+    """Yield the overrides that end leases without waiting until their holders have stopped."""
     for held in leases:
         if is_bound(held):  # no force is needed: the controller releases this lease once its pod has ended
             continue
         words = ("fail", "--holder", held.holder) if held.ref.kind == Kind.ONCE else ("force-release", held.holder)
         risk = f"{held.holder} is not stopped, and may keep working beside the next holder"
+        if any(user.uid and not user.client for user in held.lease.users):  # a sidecar, or a program in a pod
+            risk = (
+                f"Konductor stops the pod of {held.holder} only if it holds the lock by an annotation, "
+                "and the next holder starts before that pod has exited"
+            )
         yield Remedy(f"if {held.holder} is gone, end its lease", koncli(held.ref, *words), "override", risk)
 
 

@@ -9,7 +9,6 @@ from konductor_core.models.base import Model, internal
 from konductor_core.models.base import text as text_shape
 from konductor_core.models.failures import command_line
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.pickles import loads_earlier_pickles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -19,7 +18,6 @@ __all__ = ["Remedy", "describe", "for_local_run", "koncli", "kubectl", "reopen_c
 RemedyType = Literal["logs", "inspect", "repair", "override"]
 
 
-@loads_earlier_pickles
 @dataclass(frozen=True, slots=True)
 class Remedy(Model):
     """One step towards ending a wait, with its command if there is one. An override always names its risk."""

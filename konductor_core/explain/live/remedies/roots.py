@@ -123,14 +123,14 @@ def _of_quota(namespace: str, job: str) -> Iterator[Remedy]:
 
 def _of_lost_node(root: Root, node: str) -> Iterator[Remedy]:
     yield Remedy("see why it is not ready", command_line("kubectl", "describe", "node", node), "inspect")
-    yield Remedy("bring the node back; if that is not possible, switch it off")
+    yield Remedy("bring the node back; if that is not possible, switch it off, and only then delete the Node")
     command = kubectl(root.namespace, "delete", "pod", root.name, "--force")
     risk = "if the node is only cut off, the pod keeps working beside its successor"
     yield Remedy("once the node is switched off, remove its pod", command, "override", risk)
     command = "" if node.startswith("-") else command_line("kubectl", "delete", "node", node)
     text = (
-        "once the node is switched off, you can delete the Node instead; either way, a pod without a sidecar "
-        "keeps its lease for one more grace period"
+        "once the node is switched off, you can delete the Node instead; either way, the pod keeps its locks for one "
+        "more grace period"
     )
     yield Remedy(text, command, "override", risk)
 

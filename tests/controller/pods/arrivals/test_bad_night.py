@@ -215,7 +215,7 @@ async def test_a_failed_run_sets_the_metric_of_its_barrier_until_it_is_reopened(
         await eventually(lambda: metric(controller, line) == 0, "it is silent")
 
 
-async def test_what_an_earlier_koncli_has_counted_gets_the_id_of_its_work_also_for_an_orphan(any_server):
+async def test_an_arrival_under_a_uid_stands_for_its_work_also_for_an_orphan(any_server):
     metadata = {"labels": {COORDINATED_LABEL: "true", JOB_NAME: "j", JOB_UID: "uid"}, "annotations": {JOB_INDEX: "1"}}
     async with Stage(any_server.url) as stage:
         await stage.konductor.barrier("b").define(3)
@@ -227,8 +227,10 @@ async def test_what_an_earlier_koncli_has_counted_gets_the_id_of_its_work_also_f
             metadata=metadata,
             spec={"containers": [{"command": ["koncli", "barrier", "arrive", "b"]}]},
         )
-        async with stage.controller():
-            await arrived(stage, "j/1")
+        async with stage.controller() as controller:
+            await eventually(lambda: controller.arrivals._settled.get(pods.uid_of(stage, "p")), "the pod was looked at")
+            again = await stage.konductor.barrier("b").arrive("j/1")
+            assert (again.counted, again.arrived) == (False, 1)
 
 
 async def test_odd_commands_and_times_end_no_watch(any_server):

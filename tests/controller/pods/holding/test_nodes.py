@@ -5,7 +5,7 @@ from base64 import b64encode
 
 import pytest
 
-from konductor_core.controller.pods.holding import pulse
+from konductor_core.controller.pods.reporting import long_waits
 from konductor_core.rules.lifecycle.pods import Containers
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod
@@ -92,6 +92,24 @@ async def test_a_scheduled_pod_that_its_node_does_not_start_gives_its_permits_ba
         assert await holders(stage) == ["b"]
 
 
+async def test_a_holder_on_a_lost_node_keeps_its_lock_and_the_waiter_is_told_the_node_and_the_remedy(
+    server, monkeypatch
+):
+    monkeypatch.setattr(long_waits, "LONG", 0.5)
+    monkeypatch.setattr(long_waits, "INTERVAL", 0.1)
+    async with Stage(server.url) as stage, stage.controller():
+        await stage.konductor.semaphore("s").define(1)
+        await holder(stage, "delete-pod")
+        await scheduled(stage, "p")
+        await lose_node(stage)
+        await gated(stage, "next")
+        await explained(stage, "next", "p is on node node-1, which is not ready")
+        monkeypatch.setattr(long_waits, "REPEAT", 500)  # the first Event may have come before the node's failure
+        told = await message(stage, "next", "p is on node node-1, which is not ready")
+        assert "bring the node back, or switch it off and then delete the Node" in told
+        assert await holders(stage) == ["p"]
+
+
 async def test_a_scheduled_pod_keeps_its_permits_while_it_pulls_or_runs_an_init_container(server):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(3)
@@ -137,7 +155,7 @@ async def test_the_event_of_a_guest_names_the_team_that_has_released_its_lease(s
 
 
 async def test_there_is_a_pulse_while_pods_acquire_in_a_namespace(server, monkeypatch):
-    monkeypatch.setattr(pulse, "PULSE_INTERVAL_S", 0.05)
+    monkeypatch.setattr("konductor_core.flows.maintenance.pulse.INTERVAL_S", 0.05)
     key = "konductor:{etl}:pulse"
     async with Stage(server.url) as stage:
         await stage.api.apply(Kind.SEMAPHORE, "s", {"permits": 1})

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from datetime import datetime
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.watches.cluster_cache import Pod
@@ -9,6 +10,7 @@ from konductor_core.errors import Failed, WaitTimeout
 from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.pods.annotations import COORDINATED_LABEL
+from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import job_labels
 from konductor_webhook.injection.environment import PodJob
@@ -34,6 +36,9 @@ class Kubernetes:
         """The Jobs whose programs run."""
         self.outcomes = {}
         self.failed_pods = 0
+        self.pods = {}
+        """The names of the pods of each Job, the oldest first."""
+        self._job_count = 0
 
     def get(self, namespace, plural, *_options):
         objects = self._world.api.objects.items()
@@ -44,20 +49,32 @@ class Kubernetes:
     def add_job(self, manifest, *, seconds, exit_code):
         """Create a Job whose program ends after some seconds."""
         key = ObjectRef("Job", "etl", manifest["metadata"]["name"])
-        create(self._world, key, manifest)
-        self.tasks.append(asyncio.create_task(self._run_job(key, seconds, exit_code)))
+        self._job_count += 1
+        create(self._world, key, merged(manifest, {"metadata": {"uid": f"{self._job_count:08}-uid"}}))
+        self.pods[key.name] = []
+        self.tasks.append(asyncio.create_task(self._run_job(key, self._job_count, seconds, exit_code)))
+
+    def delete_job(self, name):
+        """Delete a Job that has ended, and then its pods, as the garbage collector does."""
+        del self.outcomes[name]
+        self._world.api.put(ObjectRef("Job", "etl", name), None)
+        for pod in self.pods.pop(name):
+            if body := self._world.api.objects.get(pod_key(pod)):
+                self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
+                self._world.remove_pod(pod, watched=COORDINATED_LABEL in body["metadata"]["labels"])
 
     async def until(self, condition):
         while not condition():
             await self._api_changed.wait()
 
-    async def _run_job(self, key, seconds, exit_code):
+    async def _run_job(self, key, number, seconds, exit_code):
         spec = self._world.api.objects[key]["spec"]
         try:
             async with asyncio.timeout(spec.get("activeDeadlineSeconds")):
                 for attempt in range(spec["backoffLimit"] + 1):
                     await asyncio.sleep(BACKOFF_SECONDS * attempt)
-                    pod = f"{key.name}-try{attempt}"
+                    pod = f"{key.name}-j{number:02}t{attempt}"
+                    self.pods[key.name].append(pod)
                     self._create_pod(key, pod)
                     if await self._run_pod(key, pod, seconds, exit_code):
                         self._end_job(key, "Complete", "CompletionsReached")
@@ -84,9 +101,13 @@ class Kubernetes:
         job = self._world.api.objects[job_key]
         metadata = {"name": name, "namespace": "etl", "uid": f"uid-{name}", "creationTimestamp": now(self._world)}
         labels = job_labels(job_key.name, job["metadata"]["uid"])
-        body = merged(job["spec"]["template"], merged(owned_by("Job", job_key.name, **labels), {"metadata": metadata}))
+        owner = owned_by("Job", job_key.name, **labels)
+        owner["metadata"]["ownerReferences"][0]["uid"] = job["metadata"]["uid"]
+        body = merged(job["spec"]["template"], merged(owner, {"metadata": metadata}))
         if body["metadata"]["annotations"]:  # else the API server does not call the webhook
-            body = inject(body, DEFAULTS, PodJob(completions=1, work=job_key.name)).pod
+            scheduled = job["metadata"].get("annotations", {}).get(SCHEDULED)
+            times = {"scheduled": datetime.fromisoformat(scheduled)} if scheduled else {}
+            body = inject(body, DEFAULTS, PodJob(completions=1, work=job_key.name, **times)).pod
         self._put_pod(name, merged(body, {"status": {"phase": "Pending"}}))
         self._set_status(job_key, active=1, ready=0)
 

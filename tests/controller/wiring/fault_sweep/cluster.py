@@ -12,6 +12,7 @@ from konductor_core.pods.plan import Custody
 from konductor_core.values.durations import HOUR
 from konductor_core.values.identity import Kind
 from tests.controller.wiring.bound import GATED, READY, RUNNING
+from tests.controller.wiring.gated import ON_NODE
 from tests.controller.wiring.world import containers, pod_key, ref
 
 WORK_SECONDS = 2
@@ -33,6 +34,7 @@ class Cluster:
         self._is_keyed = is_keyed
         self.key = "/monday" if is_keyed else ""
         self._locks = []
+        self._deleted = []
         self._expected = {}
         self._states = {}
         self._working = {}
@@ -55,19 +57,29 @@ class Cluster:
         self.world.handle(name).define(**spec, keyed=self._is_keyed)
         self._note_lock(name)
 
+    def delete_resource(self, name):
+        """Delete a resource or a mirror as kubectl does. Its object must follow."""
+        self.world.api.put(ref(name), None)
+        self._deleted.append(name)
+
+    def delete_object(self, name):
+        """Delete an object as koncli does. Its mirror must follow."""
+        self.world.handle(name).delete()
+        self._deleted.append(name)
+
     def _note_lock(self, name):
         if not Kind(ref(name).kind).opens:
             self._locks.append(name + self.key)
 
     def status(self, name):
-        """Return what the status of a resource says about the key in use."""
-        status = self.world.api.objects[ref(name)].get("status") or {}
+        """Return what the status of a resource or a mirror says about the key in use."""
+        status = self.world.api.objects.get(ref(name), {}).get("status") or {}
         return (status.get("keys") or [status])[0]
 
     def add_pod(self, name, *patches, life="works", after=(), ends="Succeeded", **annotations):
         """Create a pod that must end as `ends` says, and must not start before all that is in `after` has finished.
 
-        Its `life` is one of: works, runs on, gets ready, gets no node, gets no image.
+        Its `life` is one of: works, runs on, is cut off, gets ready, gets no node, gets no image.
         """
         for word in {"acquire_mutex", "acquire_semaphore"} & annotations.keys():
             annotations[word] += self.key
@@ -89,6 +101,9 @@ class Cluster:
         self.finish(name)
         self._change(name, "Succeeded", _exited(0))
 
+    def lose_data(self):
+        self.world.redis.delete(*self.world.redis.keys("konductor:{etl}:*"))
+
     async def until(self, condition):
         """Wait for a condition that only a change in the API can meet."""
         while not condition():
@@ -109,6 +124,11 @@ class Cluster:
         for lock in () if problems else self._locks:
             problems += [f"{holder} holds {lock}" for holder in self.world.holders(lock)]
             problems += [f"{waiter} waits for {lock}" for waiter in self.world.waiters(lock)]
+        for name in self._deleted:
+            if ref(name) in self.world.api.objects:
+                problems.append(f"{name} is deleted, and has a resource")
+            if self.world.redis.exists(keys_of(ref(name)).meta):
+                problems.append(f"{name} is deleted, and is in Redis")
         return self._violations + problems
 
     # ---- a pod's life
@@ -156,7 +176,7 @@ class Cluster:
         if life == "gets no node":
             return
         try:
-            lease = await self._acquire(name)
+            lease = await self._acquire(name, is_cut_off=life == "is cut off")
         except LeaseLost:
             self._change(name, "Failed", _exited(6))
             return
@@ -164,7 +184,7 @@ class Cluster:
             self._change(name, "stuck", NO_IMAGE)
             return
         self._start_app(name, after)
-        if life == "runs on":
+        if life in {"runs on", "is cut off"}:
             return
         await asyncio.sleep(WORK_SECONDS)
         self.finish(name)
@@ -176,16 +196,17 @@ class Cluster:
             self.world.k.driver.run(permits.release(lease.keys, pod_hold, member=lease.member))
         self.complete(name)
 
-    async def _acquire(self, name):
+    async def _acquire(self, name, *, is_cut_off):
         """Take or take over the locks of a pod that has a sidecar, and return the first lease."""
         pod = self._pod(name)
         if pod.plan.custody is Custody.BOUND or not pod.acquires:
             return None
         locks = " ".join(lock.id for lock in pod.acquires)
         ttl_ms = pod.requested.ttl_ms if pod.hold else HOUR  # nothing here renews a lease
+        terms = {"ttl_ms": None, "node": ON_NODE["spec"]["nodeName"]} if is_cut_off else {"ttl_ms": ttl_ms}
         while True:
             with suppress(WouldBlock):
-                return self.world.hold(locks, pod.hold or name, pod=name, ttl_ms=ttl_ms, is_hold=bool(pod.hold))
+                return self.world.hold(locks, pod.hold or name, pod=name, is_hold=bool(pod.hold), **terms)
             await asyncio.sleep(2)
 
     def _start_app(self, name, after):

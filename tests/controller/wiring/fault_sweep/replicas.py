@@ -6,11 +6,15 @@ import re
 import sys
 from collections import Counter
 from enum import Enum
+from functools import partial
 from pathlib import PurePath
+from types import SimpleNamespace
 from typing import NamedTuple
 
-from konductor_core.controller import leader
+from konductor_core.controller import controller, leader
 from konductor_core.controller.datastore import store
+from konductor_core.controller.observability.stalls import StallDetector
+from konductor_core.controller.pods.reporting.obstacles import refused_workloads
 from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod, Resource
 from konductor_core.controller.work_queue import WORK_TIMEOUT_SECONDS
 from konductor_core.errors import Unavailable
@@ -61,6 +65,10 @@ class Call(NamedTuple):
     number: int
     """Counts the calls of that site, from 1."""
 
+    @property
+    def is_read(self):
+        return bool(_READS.match(self.site.partition(" < ")[0]))
+
 
 class _CutOff(BaseException):
     """Ends a flow at one of its calls, without giving it a chance to react."""
@@ -99,6 +107,9 @@ class Replicas:
         self._put, world.api.put = world.api.put, self._put_and_notify
         self._call = world.k.driver.call
         monkeypatch.setattr(type(world.k.driver), "call", lambda _, *arguments: self._call_redis(*arguments))
+        # With the machine's clock, two plays of one story would make different calls.
+        monkeypatch.setattr(controller, "StallDetector", partial(StallDetector, clock=lambda: world.now))
+        monkeypatch.setattr(refused_workloads, "time", SimpleNamespace(monotonic=lambda: world.now))
         self._first = self._start()
         self._standby = self._start() if fault is Fault.TAKEOVER else None
         self._first.lead()
@@ -133,7 +144,7 @@ class Replicas:
         site = _site(action)
         self._call_counts[site] += 1
         call = Call(site, self._call_counts[site])
-        is_needless = self._fault.needs_a_write and _READS.match(action)
+        is_needless = self._fault.needs_a_write and call.is_read
         is_repetition = self._last_called_at.get(site, self._world.now) < self._world.now
         if not is_needless and not is_repetition:
             self.calls.append(call)
@@ -263,6 +274,7 @@ class _Process:
             self.watch(key, body)
         self.tasks = [
             asyncio.create_task(self._controller.attempt_cache.run()),
+            asyncio.create_task(self._controller.lease_guard.run()),
             asyncio.create_task(self._controller._work_without_redis()),
         ]
         self._leading = None

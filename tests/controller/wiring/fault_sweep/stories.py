@@ -8,9 +8,11 @@ from tests.controller.wiring.waiting.shop import set_job
 
 BARE = {"sidecar": "false"}
 _LOST = "deleted LeaseLost"
-_JOB_UID = "aaaaaaaa-0000"
+_JOB_UID, _OTHER_JOB_UID = "aaaaaaaa-0000", "bbbbbbbb-0000"
 HOLD_TTL_SECONDS = 300
 """A third of it may have passed when an outage begins, and the rest outlasts the outage and the backoff after it."""
+SILENT_TTL_SECONDS = 600
+"""Its last third outlasts an outage, in which this world's Redis stays reachable for other clients."""
 
 
 async def long_queue(cluster):
@@ -139,11 +141,55 @@ async def data_loss(cluster):
     # The barrier has just been reconciled, so the backoff of its work queue keeps the next arrival out of the status.
     cluster.complete("w")
     await asyncio.sleep(0.1)
-    cluster.world.redis.delete(*cluster.world.redis.keys("konductor:{etl}:*"))
+    cluster.lose_data()
     await asyncio.sleep(5)
     cluster.add_pod("y", arrive_barrier="b", **BARE)
     await cluster.reached("Succeeded", "y")
     cluster.complete("holder")
+
+
+async def gates_on_jobs(cluster):
+    """One gate opens when its Job completes, and stays open without the Job. Another fails with its Job."""
+    run = {"run": cluster.key.removeprefix("/")} if cluster.key else {}
+    for name, uid in (("migrate", _JOB_UID), ("backup", _OTHER_JOB_UID)):
+        await cluster.apply(f"gate/{name}", conditions=[{"type": "Job", "name": name, "state": "Complete"}])
+        set_job(cluster.world, "Running", name, uid=uid, **run)
+    cluster.add_pod("app", wait_gate="migrate", after=["migrate"], **BARE)
+    cluster.add_pod("doomed", wait_gate="backup", after=["never"], ends="WaitFailed", **BARE)
+    await asyncio.sleep(3)
+    cluster.finish("migrate")
+    set_job(cluster.world, "Complete", "migrate", uid=_JOB_UID, **run)
+    set_job(cluster.world, "Failed", "backup", uid=_OTHER_JOB_UID, **run)
+    await cluster.reached("Succeeded", "app")
+    set_job(cluster.world, None, "migrate")
+    cluster.add_pod("later", wait_gate="migrate", **BARE)
+
+
+async def quiet_objects(cluster):
+    """Nobody waits for a gate, or for an overdue holder's lock, so no further change makes the controller try again."""
+    run = {"run": cluster.key.removeprefix("/")} if cluster.key else {}
+    await cluster.apply("mutex/m", maxHold="5s")
+    await cluster.apply("gate/g", conditions=[{"type": "Job", "name": "migrate", "state": "Complete"}])
+    cluster.world.handle(f"gate/g{cluster.key}").auto()  # creates the key
+    set_job(cluster.world, "Running", **run)
+    cluster.add_pod("long", acquire_mutex="m", wait_mode="init", life="runs on", ends="deleted MaxHoldExceeded")
+    await cluster.reached("deleted MaxHoldExceeded", "long")
+    set_job(cluster.world, "Complete", **run)
+    await cluster.until(lambda: cluster.status("gate/g").get("phase") == "Open")
+
+
+async def hold_with_data_loss(cluster):
+    """Redis loses its data between two pods of a pipeline. Its lock stays taken for longer than the TTL."""
+    await cluster.apply("barrier/b", expected=1, timeout="2h")
+    await cluster.apply("mutex/m")
+    hold = {"acquire_mutex": "m", "hold_until": f"barrier/b{cluster.key}", "ttl": f"{HOLD_TTL_SECONDS}s"}
+    cluster.add_pod("build", wait_mode="schedule", **hold)
+    await cluster.reached("Succeeded", "build")
+    cluster.add_pod("rival", acquire_mutex="m", after=["test"], **BARE)
+    await cluster.until(lambda: cluster.status("mutex/m").get("waiting") and cluster.status("barrier/b").get("epoch"))
+    cluster.lose_data()
+    await asyncio.sleep(HOLD_TTL_SECONDS + 20)
+    cluster.add_pod("test", wait_mode="schedule", arrive_barrier="b", **hold)
 
 
 async def late_definitions(cluster):
@@ -160,6 +206,42 @@ async def late_definitions(cluster):
     cluster.add_pod("second", acquire_mutex="m", **BARE)
 
 
+async def passed_waits(cluster):
+    """A barrier is reset while the pods that have passed it queue for a lock. They do not wait for it again."""
+    await cluster.apply("barrier/b", expected=1)
+    await cluster.apply("mutex/m")
+    barrier, mutex = (cluster.world.handle(name + cluster.key) for name in ("barrier/b", "mutex/m"))
+    cluster.world.hold(f"mutex/m{cluster.key}", "rival", pod="", uid="")
+    barrier.arrive("only")
+    cluster.add_pod("bare", wait_barrier="b", acquire_mutex="m", after=["rival"], **BARE)
+    cluster.add_pod("parked", wait_barrier="b", acquire_mutex="m", wait_mode="schedule", after=["rival"])
+    await cluster.until(lambda: cluster.status("mutex/m").get("waiting") == 2)
+    barrier.reset()
+    cluster.finish("rival")
+    mutex.force_release("rival")
+
+
+async def deletions(cluster):
+    """A resource, a mirror and a mirror's object are deleted. Nothing is left of them, and nothing comes back."""
+    await cluster.apply("barrier/applied", expected=1)
+    for name in ("barrier/mirror", "barrier/object"):
+        cluster.define(name, expected=1)
+    await cluster.until(lambda: cluster.status("barrier/mirror") and cluster.status("barrier/object"))
+    cluster.delete_resource("barrier/applied")
+    cluster.delete_resource("barrier/mirror")
+    cluster.delete_object("barrier/object")
+
+
+async def silent_holder(cluster):
+    """A holder never renews, and works for longer than its TTL. The next pod starts only after it."""
+    await cluster.apply("mutex/m", ttl=f"{SILENT_TTL_SECONDS}s")
+    cluster.add_pod("silent", acquire_mutex="m", wait_mode="init", life="is cut off")
+    await cluster.reached("running", "silent")
+    cluster.add_pod("next", acquire_mutex="m", after=["silent"], **BARE)
+    await asyncio.sleep(SILENT_TTL_SECONDS + 20)
+    cluster.complete("silent")
+
+
 STORIES = [
     long_queue,
     stages,
@@ -169,4 +251,10 @@ STORIES = [
     holds,
     data_loss,
     late_definitions,
+    gates_on_jobs,
+    quiet_objects,
+    hold_with_data_loss,
+    passed_waits,
+    deletions,
+    silent_holder,
 ]

@@ -17,7 +17,7 @@ NOT_STARTED = {"waiting": {"reason": "PodInitializing"}}
 
 
 async def lead(world):
-    part = world.start(LostLeaseHandler(world.cache, world.api, world.recorder, world.nodes))
+    part = world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes))
     world.start(LeaseAuditor(world.cache, world.store, part))
     await world.wait(1)
     return part

@@ -23,7 +23,7 @@ WORKS_ON = "; it works on, maybe beside the next holder: stop it, or set konduct
 
 
 def started(world):
-    return world.start(LostLeaseHandler(world.cache, world.api, world.recorder, world.nodes))
+    return world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes))
 
 
 async def holding(world, *patches, on_lost="delete-pod", **annotations):

@@ -4,12 +4,12 @@ import pytest
 
 from konductor_core.controller.pods.holding.pulse import (
     MAX_CONCURRENT_PULSES,
-    PULSE_INTERVAL_S,
     SECRET_DELAY_MS,
     ControllerHeartbeat,
 )
 from konductor_core.errors import KonductorError
 from konductor_core.flows.maintenance import pulse
+from konductor_core.flows.maintenance.pulse import INTERVAL_S
 from konductor_core.storage import keys
 from tests.controller.wiring.world import START
 
@@ -51,9 +51,9 @@ async def test_the_pulse_goes_on_until_the_last_pod_has_ended(world):
     world.change_pod("a", {"spec": {"nodeName": "node-1"}})
     world.end_pod("a")
     await world.wait(20)
-    assert age(world) <= PULSE_INTERVAL_S
+    assert age(world) <= INTERVAL_S
     world.remove_pod("b")
-    await world.wait(PULSE_INTERVAL_S)
+    await world.wait(INTERVAL_S)
     assert pulsing(world) == []
     flows = world.store.flows
     await world.wait(20)
@@ -66,7 +66,7 @@ async def test_further_pods_cause_no_further_pulses(world):
     await world.wait()
     flows = world.store.flows
     world.add_pod("b", acquire_mutex="m")
-    await world.wait(PULSE_INTERVAL_S / 2)
+    await world.wait(INTERVAL_S / 2)
     assert world.store.flows == flows
 
 
@@ -102,8 +102,8 @@ async def test_the_pulse_returns_after_an_outage(world):
     world.store.is_down = True
     await world.wait(10)
     world.store.is_down = False
-    await world.wait(PULSE_INTERVAL_S)
-    assert age(world) <= PULSE_INTERVAL_S
+    await world.wait(INTERVAL_S)
+    assert age(world) <= INTERVAL_S
 
 
 async def test_leases_await_a_move_only_where_pods_hold_some(world):

@@ -40,7 +40,7 @@ async def test_the_next_pod_starts_when_the_holder_is_ready_and_the_record_comes
     await add_replicas(world, "a", "b", "c")
     await world.wait(600)
     assert (world.holders(M), is_gated(world, "b")) == (["a"], True)
-    world.store.before_flow = lambda flow: "when_ready" in flow.__name__ and recorded.append(is_recorded(world, "a"))
+    world.store.before_flow = lambda flow: "release_early" in flow.__name__ and recorded.append(is_recorded(world, "a"))
     await change(world, replica, "a", READY)
     assert (world.holders(M), is_gated(world, "b"), is_gated(world, "c"), recorded) == (["b"], False, True, [True])
     ends = [(event.holder, event.detail) for event in world.handle(M).events() if event.type == "released"]

@@ -6,9 +6,10 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing import reclaim
 from konductor_core.controller.pods.releasing.known_pods import NOTE_REFRESH_S, REMEMBER_FOR_S
 from konductor_core.controller.pods.releasing.reclaim import SETTLE, SWEEP_INTERVAL, LeaseReclaimer
-from konductor_core.flows.acquisition import parked
+from konductor_core.flows.acquisition import binding, parked
 from konductor_core.flows.maintenance import pod_notes, presence
 from konductor_core.storage import keys
+from konductor_core.values.process import Owner
 from tests.controller.wiring.world import DELETING, OURS, containers, pod_key, ref
 
 pytestmark = pytest.mark.skipping_loop
@@ -258,7 +259,7 @@ async def test_a_watched_pod_is_known_by_its_uid_without_a_list(world, since):
 @pytest.mark.parametrize(
     "name,holder",
     [(SHARED, "@team-b/a"), (SHARED, "a"), (S, "@team-b/a")],
-    ids=["guest", "guest of an earlier release", "guest after its invitation"],
+    ids=["guest", "guest that names no namespace", "guest after its invitation"],
 )
 async def test_a_guests_lease_ends_with_the_guest_and_not_with_a_namesake_of_the_host(world, name, holder):
     part, namesake = await started(world), f"{ref(name).namespace}:a"
@@ -460,3 +461,16 @@ async def test_every_ended_member_and_waiter_leaves_a_key(world):
     await world.wait(SOON)
     assert sorted(event.holder for event in world.handle(key).events() if event.type == "abandoned") == ["x", "z"]
     assert ([user.pod for user in world.handle(key).status().first.users], world.waiters(key)) == (["b"], ["y"])
+
+
+async def test_a_lease_that_koncli_has_bound_outlasts_a_vanished_pod_by_the_pods_own_grace_period(world):
+    world.add_pod("a", {"spec": {"terminationGracePeriodSeconds": 300}})
+    part = await started(world)
+    lease = world.hold(S, "a")
+    world.k.driver.run(binding.bind([lease.keys], "a", Owner(), 30_000, member=lease.member))
+    await world.show(part, S)
+    world.remove_pod("a")
+    await world.wait(290)
+    assert world.holders(S) == ["a"]
+    await world.wait(20)
+    assert world.holders(S) == []

@@ -5,6 +5,7 @@ import pytest
 from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
 from konductor_core.kube_client import Forbidden, Invalid
 from konductor_core.pods.annotations import STOPPED
+from tests.controller.wiring.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.wiring.world import DELETING, containers, pod_key, ref
 
 pytestmark = pytest.mark.skipping_loop
@@ -16,7 +17,7 @@ def superseded(world, name="mutex/m", holder="old", **terms):
     world.handle(parent).define(on_conflict="Replace", keyed=parent != name)
     world.add_resource(parent, {"onConflict": "Replace"})
     world.hold(name, holder, **terms)
-    return world.start(StopRequestHandler(world.cache, world.api, world.recorder))
+    return world.start(StopRequestHandler(world.cache, world.stopper(), world.recorder))
 
 
 async def replace(world, part, name="mutex/m"):
@@ -128,7 +129,7 @@ async def test_the_deletion_is_repeated_after_an_outage_with_one_event(world):
 async def test_max_hold_deletes_only_the_holder_that_has_exceeded_it(world, spec, deleted):
     world.handle("semaphore/s").define(2, "1h", max_hold="1m")
     world.add_resource("semaphore/s", {"permits": 2, **spec})
-    part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
+    part = world.start(StopRequestHandler(world.cache, world.stopper(), world.recorder))
     for name in ("old", "young"):
         world.add_pod(name, acquire_semaphore="s")
         world.hold("semaphore/s", name)
@@ -148,7 +149,7 @@ async def test_max_hold_deletes_every_overdue_holder_whichever_of_its_objects_ma
         world.add_pod(pod, acquire_semaphore="only-in-redis/k, s/k")
         world.hold(" ".join(names), pod)
     await world.wait(61)
-    part = StopRequestHandler(world.cache, world.api, world.recorder)
+    part = StopRequestHandler(world.cache, world.stopper(), world.recorder)
     for name in names:
         await world.show(part, name)
     world.start(part)
@@ -168,7 +169,7 @@ async def overdue(world, *patches, **annotations):
     world.add_pod("old", *patches, acquire_mutex="m", **annotations)
     world.hold("mutex/m", "old")
     await world.wait(61)
-    part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
+    part = world.start(StopRequestHandler(world.cache, world.stopper(), world.recorder))
     await world.show(part, "mutex/m")
     return part
 
@@ -187,6 +188,57 @@ async def test_max_hold_stops_the_pod_of_a_job_by_its_deadline(world, spec, side
     assert [each.message for each in world.recorder] == [
         "is past the maxHold of mutex/m, which is 1m, and being stopped"
     ]
+
+
+async def lose_lease(world, how):
+    """Let the working pod of a Job be superseded, or lose its lock."""
+    replica = await Replica(world).lead()
+    await replica.apply(M, onConflict="Replace")
+    world.add_pod("old", *WORKS, acquire_mutex="m", on_lost="delete-pod")
+    world.hold(M, "old")
+    await replica.notice(M)
+    {
+        "Replace": lambda: world.queue(M, "new"),
+        "force-release": lambda: world.handle(M).force_release("old"),
+        "reset": lambda: world.handle(M).reset(),
+    }[how]()
+    await replica.notice(M)
+
+
+@pytest.mark.parametrize(
+    "how,reason", [("Replace", "Superseded"), ("force-release", "LeaseLost"), ("reset", "LeaseLost")]
+)
+async def test_a_jobs_pod_is_stopped_by_its_deadline_and_keeps_the_reason_if_it_must_be_deleted(world, how, reason):
+    await lose_lease(world, how)
+    assert (world.deleted(), world.pod("old")["spec"]["activeDeadlineSeconds"]) == ([], 1)
+    await world.wait(100)
+    assert (world.deleted(), world.pod("old")["metadata"]["annotations"][STOPPED]) == (["uid-old"], reason)
+    assert {event["reason"] for event in world.events() if event["involvedObject"]["kind"] == "Pod"} == {reason}
+
+
+async def test_a_pod_that_has_released_just_before_a_reset_is_not_stopped(world):
+    replica = await Replica(world).lead()
+    await replica.apply(M)
+    world.add_pod("old", *WORKS, acquire_mutex="m", on_lost="delete-pod", api="true")
+    lease = world.hold(M, "old")
+    await replica.notice(M)
+    world.handle(M).release("old", lease.token)
+    world.handle(M).reset()
+    await replica.notice(M)
+    await world.wait(100)
+    assert STOPPED not in world.pod("old")["metadata"]["annotations"]
+
+
+async def test_a_running_pod_without_the_webhooks_on_lost_works_on(world):
+    replica = await Replica(world).lead()
+    await replica.apply(M)
+    world.add_pod("old", *WORKS, acquire_mutex="m")
+    world.hold(M, "old")
+    await replica.notice(M)
+    world.handle(M).force_release("old")
+    await replica.notice(M)
+    assert STOPPED not in world.pod("old")["metadata"]["annotations"]
+    assert ["works on" in event["message"] for event in world.events() if event["reason"] == "LeaseLost"] == [True]
 
 
 @pytest.mark.parametrize("patch", [OF_JOB, containers()], ids=["not started", "without a Job"])
@@ -221,7 +273,7 @@ async def test_a_pod_that_outlives_its_deadline_and_its_grace_period_is_deleted(
     part = await overdue(world, *WORKS, {"spec": {"terminationGracePeriodSeconds": 300}})
     if has_new_leader:
         await world.stop()
-        part = world.start(StopRequestHandler(world.cache, world.api, world.recorder))
+        part = world.start(StopRequestHandler(world.cache, world.stopper(), world.recorder))
     for _ in range(2):
         await world.show(part, "mutex/m")
         await world.wait(175)

@@ -460,6 +460,29 @@ async def test_a_superseded_pod_is_scheduled_without_permits_so_that_it_can_exit
     assert (is_gated(world), world.holders(M), world.waiters(M), world.store.flows) == (False, ["newer"], [], flows)
 
 
+async def test_an_old_job_that_is_approved_hours_after_a_newer_one_has_used_the_key_gets_no_permit(world):
+    started(world)
+    production = "mutex/env/production"
+    world.handle("mutex/env").define(on_conflict="KeepNewest", keyed=True)
+    await gated(world, "p", stamped("older", 1_000), wait_barrier="b", acquire_mutex="env/production")
+    world.hold(production, "newer", job=JobStamp("newer", 2_000))
+    world.handle(production).unlock("newer")
+    await world.wait(2 * 3_600)
+    world.handle(B).arrive("approval")
+    await world.wait(2 * HEARTBEAT)
+    assert (is_gated(world), world.holders(production)) == (False, [])
+
+
+async def test_a_pod_that_is_refused_at_the_limit_of_keys_is_told_of_key_ttl(world):
+    started(world)
+    world.handle("mutex/env").define(on_conflict="KeepNewest", keyed=True)
+    world.redis.zadd("konductor:{etl}:mutex:env:keys", dict.fromkeys(map(str, range(10_000)), float("inf")))
+    await gated(world, acquire_mutex="env/new")
+    (notice,) = told(world)
+    assert notice.startswith("AcquireFailed: ")
+    assert "keyTTL" in notice
+
+
 @pytest.mark.parametrize("loss", ["all data", "its place"])
 async def test_a_request_that_redis_has_lost_is_made_again(world, loss):
     part = started(world)

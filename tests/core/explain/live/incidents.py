@@ -5,9 +5,9 @@ from dataclasses import replace
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
 from konductor_core.models import BarrierSpec, Failure, SemaphoreSpec
+from konductor_core.models.failures import failure_facts
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.legacy import failure_facts
 from tests.support.snapshots import MINUTE, NOW, barrier, lease, listener, permits, waiter
 
 EXTRACT, TRANSFORM, REPORT = "extract-29971863-2-jjjm5", "transform-29971863-p9hzv", "report-29971863-8dcrp"
@@ -109,7 +109,7 @@ INCIDENTS = {
         night(EXTRACTED, queued("table", "far", EXTRACT), obstacles=(Obstacle("far", f"{UNREADY}node-2"),)),
         (EXTRACT, *WAITING),
         "Pod far is on node node-2, which is not ready: it may be dead, or cut off and at work",
-        "bring the node back; if that is not possible, switch it off",
+        "bring the node back; if that is not possible, switch it off, and only then delete the Node",
     ),
     "deadlock of locks": (
         night(EXTRACTED, queued("a", EXTRACT, "other"), queued("b", "other", EXTRACT)),

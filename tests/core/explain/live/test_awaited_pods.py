@@ -11,6 +11,7 @@ from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import obstacles
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
+from konductor_core.pods.annotations import STOPPED
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, gate
 from tests.support.awaited_pods import exited, pod, service, waiting
@@ -160,6 +161,14 @@ def test_a_failed_job_has_its_exit_code_until_a_new_pod_runs():
     for pods, kind in ([failed], "retry"), ([failed, pod("q", **READY)], "running"):
         (cause,) = overview(snapshot({"w": pending("Job", "migrate")}, pods)).causes
         assert (cause.type, "code 4" in cause.text) == (kind, kind == "retry")
+
+
+def test_a_pod_that_konductor_has_stopped_is_not_blamed_on_its_deadline():
+    stopped = pod("p", phase="Failed", container={"state": exited(0)})
+    stopped["metadata"]["annotations"] = {STOPPED: "LeaseLost"}
+    stopped["status"]["message"] = "Pod was active on the node longer than the specified deadline"
+    (cause,) = overview(snapshot({"w": pending("Job", "migrate")}, [stopped])).causes
+    assert "pod p has failed: Konductor has stopped it (LeaseLost)" in cause.text
 
 
 @pytest.mark.parametrize("pods, is_said", [([], True), (None, False)])

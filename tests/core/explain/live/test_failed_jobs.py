@@ -42,7 +42,7 @@ def test_the_failed_head_of_a_chain_is_the_one_cause(wait):
     night = snapshot(EXTRACT, timed_out("load", *wait), timed_out("report", "job/load"))
     for found in (overview(night), explain(night, "job/report")):
         (cause,) = found.causes
-        assert cause.text == "the last pod of job/extract has failed (exit code 4)"
+        assert cause.text == "the last pod of job/extract (run monday) has failed (exit code 4)"
         assert (cause.stages, cause.needs_action) == ("load (failed) → report (failed)", True)
     assert commands(found) == ["kubectl -n etl logs pod/p0", "koncli rerun job/extract"]
     assert "rerun" not in str(found.chain)
@@ -61,7 +61,9 @@ def test_the_failed_head_of_a_chain_is_the_one_cause(wait):
 )
 def test_without_a_failed_job_the_waiter_itself_needs_a_rerun(others):
     found = explain(snapshot(timed_out("load"), *others), "job/load")
-    assert [cause.text for cause in found.causes] == ["the last pod of job/load has failed in its wait for job/extract"]
+    assert [cause.text for cause in found.causes] == [
+        "the last pod of job/load (run monday) has failed in its wait for job/extract"
+    ]
     assert commands(found)[-1] == "koncli rerun job/load"
 
 
@@ -95,7 +97,10 @@ def test_the_rerun_of_an_earlier_night_says_that_it_may_overwrite_a_later_one():
 @pytest.mark.parametrize(
     "job_failures, expected",
     [
-        ({"load": JobFailure("DeadlineExceeded", 2)}, ["the last pod of job/extract has failed (exit code 4)"]),
+        (
+            {"load": JobFailure("DeadlineExceeded", 2)},
+            ["the last pod of job/extract (run monday) has failed (exit code 4)"],
+        ),
         ({}, []),
         ({"load": JobFailure("BackoffLimitExceeded", 7)}, []),
     ],
@@ -150,7 +155,10 @@ def test_of_several_failed_pods_the_log_of_the_first_is_shown():
     in_wait = timed_out("extract", "service/db")._replace(created_ms=0)
     retry = EXTRACT._replace(created_ms=5, result=Result("failed", 1))
     found = explain(snapshot(in_wait, EXTRACT, retry, timed_out("load")), "job/load")
-    assert found.causes[0].text == "the last pod of job/extract has failed, after pod p1 had failed (exit code 4)"
+    assert (
+        found.causes[0].text
+        == "the last pod of job/extract (run monday) has failed, after pod p1 had failed (exit code 4)"
+    )
     assert commands(found)[0] == "kubectl -n etl logs pod/p1"
 
 
@@ -217,7 +225,7 @@ def test_an_earlier_timeout_does_not_make_work_in_progress_a_fault():
 def test_a_deleted_job_stays_the_cause_only_if_it_is_awaited_by_name(wait, job, repair):
     night = snapshot(EXTRACT._replace(gone_ms=NOW), timed_out("load", *wait))
     (cause,) = overview(replace(night, job_outcomes={"load": "Failed"})).causes
-    assert cause.text.startswith(f"the last pod of job/{job} has failed")
+    assert cause.text.startswith(f"the last pod of job/{job} (run monday) has failed")
     assert [remedy.text[: len(repair)] for remedy in cause.remedies] == [repair]
 
 
@@ -227,7 +235,7 @@ def test_a_deleted_job_stays_the_cause_only_if_it_is_awaited_by_name(wait, job, 
 def test_a_selected_job_that_fails_after_the_timeout_is_the_cause(run, labels, job):
     failure = JobFailure("BackoffLimitExceeded", 1, labels={"a": labels})
     (text,) = texts(snapshot(EXTRACT._replace(run=run), timed_out("load", "job[a=b]", "slow"), extract=failure))
-    assert f"job/{job} has failed" in text
+    assert f"job/{job} (run monday) has failed" in text
 
 
 @pytest.mark.parametrize("target", ["job[a]", "job[a=b=c]", "job[" + "a" * 300])

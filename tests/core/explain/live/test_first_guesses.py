@@ -10,8 +10,8 @@ from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import MutexSpec
+from konductor_core.models.gate import ABSENT
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.legacy import ABSENT
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, gate
 from tests.support.snapshots import NOW, listener, permits, waiter
@@ -34,6 +34,12 @@ def test_a_kind_before_the_name_is_to_be_left_out(kind, key):
     assert correction.text.startswith(f"write warehouse in place of {kind.key}/warehouse, ")
     assert correction.text.endswith("replace the waiting pods or their Job")
     assert (creation.text, creation.command) == (f"apply the manifest of {kind.key}/warehouse too", "")
+
+
+@pytest.mark.parametrize("kind", [Kind.MUTEX, Kind.SEMAPHORE])
+def test_the_command_that_creates_a_missing_lock_warns_of_holders_that_redis_has_lost(kind):
+    (creation,) = remedies_for(ObjectRef(kind, "etl", "db"))
+    assert "only a controller can restore its holders" in creation.risk
 
 
 def test_nothing_is_to_be_created_if_the_resource_behind_the_kind_exists():

@@ -1,6 +1,5 @@
 """`explain` follows the record of a hold, and offers only the reruns that `koncli rerun` accepts."""
 
-import json
 from dataclasses import replace
 
 import pytest
@@ -125,8 +124,6 @@ def test_the_failure_of_a_deleted_job_has_its_hold_and_offers_no_rerun():
     template = {"metadata": {"annotations": {f"konductor.io/{name}": value for name, value in asked.items()}}}
     metadata = {"name": "test", "namespace": "etl", "uid": "u", "creationTimestamp": "1970-01-01T00:00:07Z"}
     data = data_of(replace(Job.of({"metadata": metadata, "spec": {"template": template}}), gone=True))
-    assert "time_ms" not in data["job"] + data["more"], "earlier controllers refuse unknown fields"
-    assert "hold" not in json.loads(data["more"])["templates"][0]
     job = Tombstone.of({"metadata": metadata, "data": data}).deleted
     (pod,) = job.templates
     failure = roster([(pod, pod.targets[0])], {"u": job}, Times(NOW)).expected["test"].failure

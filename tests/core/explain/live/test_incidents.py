@@ -13,8 +13,8 @@ from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models import BarrierSpec, MutexSpec, Pause
+from konductor_core.models.failures import failure_facts
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import failure_facts
 from konductor_core.values.origins import Origin, arrival_at
 from tests.core.explain.live.incidents import (
     EXTRACT,

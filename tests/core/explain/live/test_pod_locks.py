@@ -10,7 +10,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
 from tests.support.snapshots import commands, lease, lines, permits, waiter
 
-BOUND = {"ends_in": None, "grace_ms": 30_000, "pod": "a", "uid": "uid-a"}
+BOUND = {"ends_in": None, "ttl_ms": 0, "grace_ms": 30_000, "pod": "a", "uid": "uid-a"}
 
 
 def snapshot_with(holder, *obstacles, **more):
@@ -22,6 +22,17 @@ def test_the_bound_lease_of_another_clusters_pod_needs_a_release():
     found = explain(snapshot_with(lease("a", **BOUND), unknown_pods=frozenset({"uid-a"})), "b")
     assert lines(found)[1].endswith("only a release ends it")
     assert "force-release" in str(commands(found))
+
+
+@pytest.mark.parametrize("client, risk", [("", "only if it holds the lock by an annotation"), ("c1", "is not stopped")])
+def test_the_risk_of_a_forced_release_promises_no_stop_of_a_program(client, risk):
+    found = explain(snapshot_with(lease("a", pod="a", uid="uid-a", client=client)), "b")
+    assert risk in found.remedies[-1].risk
+
+
+def test_a_lease_that_the_controller_has_bound_shows_that_its_sidecar_is_silent():
+    found = explain(snapshot_with(lease("a", **BOUND | {"ttl_ms": 30_000})), "b")
+    assert "its sidecar has stopped renewing" in lines(found)[1]
 
 
 def test_a_bound_lease_is_not_taken_for_a_forgotten_one():

@@ -55,6 +55,15 @@ def test_a_cron_job_has_the_waits_of_its_jobs(kind):
     assert told(f"{kind}/night", waits={"p": ABSENT}, p=Origin("Job", "night-29971863")).waiting
 
 
+@pytest.mark.parametrize(
+    "kind, run, is_linked", [("Job", "2024-12-14", True), ("Job", "", False), ("Pod", "v1", False)]
+)
+def test_a_job_whose_run_lacks_the_selected_jobs_gets_the_way_to_a_backfill(kind, run, is_linked):
+    absent = Unmet(check("Job", "[stage=extract]", "Complete", "matches no Job"), "absent")
+    (cause,) = told("p", waits={"p": absent}, p=Origin(kind, "report", run=run)).causes
+    assert any("docs/tasks/chain-cronjobs.md#backfill" in remedy.text for remedy in cause.remedies) == is_linked
+
+
 def test_only_a_workload_with_a_pod_that_exists_is_known_not_to_wait():
     found = told("sts/x", p=owned("statefulset/x"))
     assert (found.waiting, found.summary.startswith("statefulset/x exists")) == (False, True)

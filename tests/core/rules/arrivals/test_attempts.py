@@ -1,6 +1,5 @@
 """What is read from a pod, a Job and their tombstones."""
 
-import json
 from dataclasses import replace
 from functools import partial
 
@@ -204,27 +203,6 @@ def test_a_tombstone_has_all_that_was_known(deleted):
 
 def test_the_tombstone_of_an_unfinished_job_has_the_time_of_its_deletion():
     assert buried(data_of(job())).ended_ms == 7_000
-
-
-def test_a_tombstone_of_format_3_is_read():
-    fields = {"namespace": "etl", "name": "j", "uid": "j", "goals": [["barrier/b", "success", ""]], "exit": ["", 0]}
-    old = json.loads(data_of(Job.of(job_body("Failed", spec=indexed(3))))["job"]) | {"stand_in": fields}
-    deleted = buried({"job": json.dumps(old)})
-    assert (deleted.size, deleted.templates[0].targets[0].object) == (3, "barrier/b")
-
-
-def test_a_tombstone_of_format_7_is_read_without_labels():
-    data = data_of(job("Failed"))
-    optional = json.loads(data["optional"])
-    del optional["labels"]
-    assert buried(data | {"optional": json.dumps(optional)}) == job("Failed")
-
-
-def test_a_tombstone_has_no_field_that_format_3_refuses():
-    assert set(json.loads(data_of(job())["job"])) == {
-        *("namespace", "name", "uid", "work", "completions", "by_index", "cron_job", "scheduled", "succeeded"),
-        *("completed", "counted", "outcome", "reason", "ended_ms", "stand_in", "gone"),
-    }
 
 
 def test_a_tombstone_that_cannot_be_read_can_still_be_deleted():

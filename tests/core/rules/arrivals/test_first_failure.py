@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.pods.annotations import ACQUIRER
 from konductor_core.rules.arrivals.attempts import Exit
-from konductor_core.rules.arrivals.tombstones import MORE, data_of
+from konductor_core.rules.arrivals.tombstones import data_of
 from konductor_core.rules.lifecycle.pods import Pod
 from tests.core.explain.live.given import OVERTAKEN, failed, record
 from tests.core.rules.bodies import CREATED, exited, indexed, job, pod, pod_body
@@ -106,9 +106,7 @@ def test_a_job_whose_wait_for_timed_out_is_a_victim_of_the_job_that_failed():
     failure = replace(counted(job("Failed"), waiter).expected["j"].failure, at_ms=NOW + 1)
     (cause,) = told("barrier/later", failed(hold=""), barrier("later", 1, failures=(failure,))).causes
     assert (cause.text.split(":")[0], cause.stages) == ("Job test failed", "j (failed)")
-    data = data_of(waiter)
-    assert buried(data) == waiter
-    assert "job/test" not in data["pod"] + data[MORE], "earlier controllers refuse unknown fields"
+    assert buried(data_of(waiter)) == waiter
 
 
 def test_a_restarting_container_of_konductor_shows_its_error():

@@ -34,7 +34,7 @@ def test_a_pod_that_says_nothing_more_has_the_defaults():
 
 
 def test_all_that_an_arrival_depends_on_is_read():
-    words = asked(wait_gate="g", run="monday", arrival_id="given", acquire_mutex="m", on_lost="delete-pod")
+    words = asked(wait_gate="g", run="monday", arrival_id="given", acquire_mutex="m", on_lost="signal")
     attempt = read(
         life="crash", job="j#1", index=2, annotations=words | {POOL: "true"}, spec={"restartPolicy": "Always"}
     )

@@ -5,10 +5,9 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.flows.maintenance.pod_arrivals import EXPECTED, Repeat
-from konductor_core.models.failures import Failure
+from konductor_core.models.failures import Failure, failure_facts
 from konductor_core.pods.annotations import DONE_INDEXES, STOPPED, SUPERSEDED
 from konductor_core.values.kube_objects import JOB_INDEX
-from konductor_core.values.legacy import failure_facts
 from tests.core.rules.bodies import CREATED, ENDED, JOB_ENDED, NOW, asked, indexed, job, pod
 from tests.core.rules.counting import LATER, THREE, TIMES, counted, of_job, summary
 

@@ -1,11 +1,10 @@
 """Work that another tool retries: what its failures decide, and what `explain` advises."""
 
-import json
 from dataclasses import replace
 
 import pytest
 
-from konductor_core.rules.arrivals.tombstones import MORE, OPTIONAL, data_of
+from konductor_core.rules.arrivals.tombstones import data_of
 from tests.core.rules.bodies import ENDED, asked, indexed, job, pod
 from tests.core.rules.counting import LATER, THREE, TIMES, buried, counted, explained, of_job, summary
 from tests.support.snapshots import commands
@@ -48,13 +47,9 @@ def test_explain_waits_for_the_next_try_unless_the_barrier_has_failed():
     assert "koncli barrier reopen b" in commands(late)
 
 
-def test_a_tombstone_keeps_the_try_where_earlier_releases_ignore_it():
+def test_a_tombstone_keeps_the_try():
     for deleted in (job("Failed", annotations=EARLY), pod("crash", annotations=EARLY)):
-        data = data_of(deleted)
-        assert buried(data) == deleted
-        assert "is_last_try" not in data[MORE] + data[deleted.key.kind.lower()]
-    earlier = data | {OPTIONAL: json.dumps({"hold": "", "locks": [], "templates": []})}
-    assert buried(earlier) == replace(deleted, is_last_try=True)
+        assert buried(data_of(deleted)) == deleted
 
 
 @pytest.mark.parametrize(

@@ -74,6 +74,8 @@ class JobEntry:
     run_and_attempt_group: tuple[str, str] | None = None
     """Set only for a CronJob's Job, once that CronJob has been read."""
     verified: _Verification | None = None
+    indexed_groups: tuple[str, ...] = ()
+    """The attempt groups under which a CronJob's Job is found: the resolved one, and the stored one if that differs."""
 
     @property
     def latest(self) -> KnownJob:
@@ -121,6 +123,10 @@ class JobEntry:
 class _NamespaceJobs:
     entries: dict[str, dict[str, JobEntry]] = field(default_factory=dict)
     """By name and uid."""
+    unresolved: dict[JobEntry, None] = field(default_factory=dict)
+    """The Jobs of CronJobs that were seen, and have no `run_and_attempt_group` yet, as an ordered set."""
+    by_attempt_group: dict[str, dict[JobEntry, None]] = field(default_factory=dict)
+    """The Jobs of CronJobs, under each of their `indexed_groups`. A thousand runs may have many stored outcomes."""
     verifying: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while pods are read, so that concurrent callers do not verify the same Jobs."""
 
@@ -152,6 +158,11 @@ class JobCache:
         entry = self._namespaces[namespace].entries.get(job.name, {}).get(job.uid)
         return entry is not None and entry.exists
 
+    def has_scheduled_runs(self, namespace: str) -> bool:
+        """Return whether the namespace has a Job that has a run and belongs to a CronJob."""
+        existing = (entry.latest for entry in self._all_entries(namespace) if entry.exists)
+        return any(job.cron_job and job.observed_state.run for job in existing)
+
     def note(self, seen: SeenJob, read_at: float = -inf) -> None:
         """Take in a Job from a watch, or from a read of the API that began at `read_at`.
 
@@ -170,6 +181,8 @@ class JobCache:
             entry.last_present = now()
             if earlier is None or job.version != entry.seen_version:
                 entry.seen = seen
+        if entry.seen and entry.seen.schedule and not entry.run_and_attempt_group:
+            self._namespaces[namespace].unresolved[entry] = None
         # A selector that matched only the old labels has lost this Job.
         if earlier and earlier.known.labels != job.labels:
             self._notify_changed(namespace, earlier.known)
@@ -187,17 +200,16 @@ class JobCache:
             cron_jobs = {entry.latest.cron_job for entry in entries} - {""}
             if not cron_jobs:
                 return entries
-            siblings = [entry for entry in self._all_entries(target.namespace) if entry.latest.cron_job in cron_jobs]
-            unresolved = [
-                entry for entry in siblings if entry.seen and entry.seen.schedule and not entry.run_and_attempt_group
-            ]
+            namespace_jobs = self._namespaces[target.namespace]
+            unresolved = [entry for entry in namespace_jobs.unresolved if entry.latest.cron_job in cron_jobs]
             if not unresolved:
                 break
             # More Jobs may come while the CronJobs are read, so the loop then looks again.
             await self._resolve_attempt_groups(target.namespace, unresolved)
-        attempt_groups = {entry.job.attempt_group for entry in entries}
-        other_attempts = [entry for entry in siblings if entry.job.attempt_group in attempt_groups]
-        return list(dict.fromkeys([*entries, *other_attempts]))
+        attempts = dict.fromkeys(entries)
+        for attempt_group in dict.fromkeys(entry.job.attempt_group for entry in entries):
+            attempts |= namespace_jobs.by_attempt_group.get(attempt_group, {})
+        return list(attempts)
 
     async def verify(
         self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
@@ -287,13 +299,26 @@ class JobCache:
         names = {entry.latest.cron_job for entry in entries}
         cron_jobs = {name: await self.cron_job(namespace, name) for name in sorted(names)}
         others = [entry.seen.schedule for entry in self._all_entries(namespace) if entry.seen and entry.seen.schedule]
+        unresolved = self._namespaces[namespace].unresolved
         for entry in entries:
+            if entry not in unresolved:  # it was resolved or forgotten during the reads
+                continue
+            del unresolved[entry]
             if entry.stored:  # the CronJob may have changed since
                 entry.run_and_attempt_group = entry.stored.job.observed_state.run, entry.stored.job.attempt_group
             elif entry.seen and entry.seen.schedule:
                 entry.run_and_attempt_group = entry.seen.schedule.run_and_attempt_group(
                     cron_jobs.get(entry.latest.cron_job), others
                 )
+            if entry.run_and_attempt_group:
+                _run, attempt_group = entry.run_and_attempt_group
+                self._index(namespace, entry, attempt_group)
+
+    def _index(self, namespace: str, entry: JobEntry, attempt_group: str) -> None:
+        """Let `matching` find a CronJob's Job among the attempts of a group."""
+        if attempt_group not in entry.indexed_groups:
+            entry.indexed_groups += (attempt_group,)
+            self._namespaces[namespace].by_attempt_group.setdefault(attempt_group, {})[entry] = None
 
     def _of_matching_names(self, target: ObjectRef) -> list[JobEntry]:
         """Return all Jobs with the target's name, or with the name of a Job that the target's selector matches."""
@@ -318,10 +343,16 @@ class JobCache:
 
     def _forget(self, namespace: str, entry: JobEntry, *, keeps_outcome: bool) -> None:
         """Remove an entry. If `keeps_outcome` is true, an entry with a stored outcome only loses what was seen."""
+        namespace_jobs = self._namespaces[namespace]
+        namespace_jobs.unresolved.pop(entry, None)
         if entry.stored and keeps_outcome:
             entry.seen = entry.verified = None
             return
-        entries = self._namespaces[namespace].entries
+        for attempt_group in entry.indexed_groups:
+            del namespace_jobs.by_attempt_group[attempt_group][entry]
+            if not namespace_jobs.by_attempt_group[attempt_group]:
+                del namespace_jobs.by_attempt_group[attempt_group]
+        entries = namespace_jobs.entries
         job = entry.job
         del entries[job.name][job.uid]
         if not entries[job.name]:
@@ -368,6 +399,8 @@ class JobCache:
         entry = self._get_or_create_entry(record_ref.namespace, record.outcome.job)
         # Also for a deleted record: `_forget` needs the Job, and an entry that was never seen has it only here.
         entry.stored = record.outcome
+        if record.outcome.job.cron_job:
+            self._index(record_ref.namespace, entry, record.outcome.job.attempt_group)
         if after is None and entry.seen:
             entry.stored = None
         elif after is None:

@@ -28,7 +28,7 @@ from konductor_core.controller.watches.cluster_cache import ClusterCache, Namesp
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.rules.wait_for.dependents import Dependent, JobListing
-from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof, needed_outcomes
+from konductor_core.rules.wait_for.outcomes import JobOutcome, needed_outcomes
 from konductor_core.rules.wait_for.records import WaitRecord, outcome_key
 from konductor_core.values.identity import ObjectRef
 
@@ -59,6 +59,9 @@ class _TrackedDependent:
         """Return whether a Job's outcome counts for the dependent through `target`. False until that is listed."""
         if target not in self.listings or not job.counts_for(target.name, self.dependent.run):
             return False
+        since_ms = self.dependent.since_ms
+        if since_ms and not (entry.seen and entry.seen.is_repeat_after(since_ms)):
+            return False
         # The Job is one that the target means. Whether it existed together with the dependent decides the rest.
         has_coexisted = self.listings[target].has_coexisted(job.uid, entry.seen_version)
         return self.dependent.accepts_outcome(job, has_coexisted=has_coexisted)
@@ -84,7 +87,7 @@ class OutcomeRecorder:
         self._snapshot_reader = snapshot_reader
         self._records = records
         self._tracked: dict[ObjectRef, _TrackedDependent] = {}
-        """The dependents, by the `ObjectRef` of their pod, workload or revision."""
+        """The dependents, by their `key`: the `ObjectRef` of their pod, workload or revision, or of a CronJob's run."""
         self._awaiting: dict[str, dict[ObjectRef, dict[ObjectRef, _TrackedDependent]]] = {}
         """The dependents by the namespace of each awaited target, then by that target, then by their own ref."""
         self._unproven = object_queue(self._prove_earlier_jobs, workers=4, spacing=0.02)
@@ -107,7 +110,7 @@ class OutcomeRecorder:
         `listings` has the lists of its Jobs that the caller already has. They must have begun after the dependent was
         seen.
         """
-        ref = dependent.source.ref
+        ref = dependent.key
         if ref in self._tracked and self._tracked[ref].dependent == dependent:
             return
         self.forget(ref)
@@ -120,7 +123,7 @@ class OutcomeRecorder:
         self._unproven.add(ref)
 
     def forget(self, ref: ObjectRef) -> None:
-        """Record no further outcomes for a pod or a template."""
+        """Record no further outcomes for a pod, a template or a CronJob's run."""
         if (tracked := self._tracked.pop(ref, None)) is None:
             return
         for target in tracked.dependent.targets:
@@ -193,7 +196,7 @@ class OutcomeRecorder:
             return True
         if target not in tracked.requests:
             tracked.requests[target] = self._snapshot_reader.request(target, tracked.dependent.run)
-            tracked.requests[target].add_done_callback(lambda _: self._unproven.add(tracked.dependent.source.ref))
+            tracked.requests[target].add_done_callback(lambda _: self._unproven.add(tracked.dependent.key))
         if not tracked.requests[target].done():
             return False
         job_snapshot = tracked.requests.pop(target).result()
@@ -203,12 +206,11 @@ class OutcomeRecorder:
     async def _write_proof(self, tracked: _TrackedDependent, job_uids: Collection[str]) -> bool:
         """Write a proof that lists these uids, if the dependent still needs one. Return False at a refusal."""
         dependent = tracked.dependent
-        is_forgotten = self._tracked.get(dependent.source.ref) is not tracked
+        is_forgotten = self._tracked.get(dependent.key) is not tracked
         if is_forgotten or dependent.complete_record in self._records.table.items:
             return True
-        proof = Proof(dependent.owner.ref.kind, dependent.dependent_id, frozenset(job_uids))
         try:
-            await self._records.write_proof(dependent, proof)
+            await self._records.write_proof(dependent, dependent.proof(job_uids))
         except ApiUnavailable:
             raise
         except ApiError as error:
@@ -323,4 +325,4 @@ def _watcher_key(dependent: ObjectRef) -> ObjectRef:
 
     It differs from the pod's own `ObjectRef`, whose watches end as soon as the pod's conditions are met.
     """
-    return dependent._replace(key="outcomes")
+    return dependent._replace(key=f"outcomes/{dependent.key}")

@@ -8,6 +8,8 @@ A revision inherits the records of its workload and of the workload's other revi
 revisions apart. A record counts only for the uid of its owner. So a watch that lags can delay a pod, but cannot
 let it start on the record of a deleted workload with the same name.
 
+The pod of a CronJob's Job also gets the proofs that the CronJob has for the pod's run.
+
 A *run* names one execution of a pipeline, such as a release. An *outcome* is the stored last state of a Job, and a
 *proof* says which outcomes count for the record's owner. A condition is *passed* if a record lists it as met. A
 revision's *family* is its workload with all its revisions.
@@ -21,9 +23,11 @@ from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCa
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
+from konductor_core.rules.schedules import cron_job_uid_of
 from konductor_core.rules.wait_for.outcomes import Proof
 from konductor_core.rules.wait_for.records import WaitRecord, record_key, record_spec
 from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json
 
 __all__ = ["PodRecords", "RecordResolver", "own_revision"]
@@ -74,7 +78,20 @@ class RecordResolver:
         if has_started_twin and await self._follows_other_template(revision):
             return PodRecords(bare_revision, is_complete=True)
         pod_records = await self._inherit([own_revision(pod), revision], conditions, run)
-        return pod_records._replace(revision=bare_revision, is_restart=has_started_twin)
+        proofs = (*pod_records.proofs, *await self._proofs_of_cron_job(revision, run))
+        return pod_records._replace(revision=bare_revision, proofs=proofs, is_restart=has_started_twin)
+
+    async def _proofs_of_cron_job(self, revision: Revision, run: str) -> list[Proof]:
+        """Return the proofs that a Job's CronJob has for the run. Any other revision has none."""
+        namespace = revision.ref.namespace
+        if revision.ref.kind != "Job" or not self._records.of_cron_jobs(namespace, run):
+            return []
+        body = await self._api.get(revision.ref)
+        if body is None or KubeObject(body).uid != revision.uid:
+            return []
+        cron_job_uid = cron_job_uid_of(KubeObject(body).metadata)
+        records = self._records.of_cron_jobs(namespace, run)
+        return [record.proof for record in records if record.proof and record.cron_job_uid == cron_job_uid]
 
     async def _has_started_twin(self, revision: Revision, spec: Json) -> bool:
         """Return whether a revision that differs only by a restart has started with the same conditions and run."""

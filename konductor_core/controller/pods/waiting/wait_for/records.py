@@ -64,8 +64,8 @@ class WaitRecordCache:
         self._by_family: dict[ObjectRef, dict[ObjectRef, WaitRecord]] = {}
         self._proofs_by_dependent_id: dict[str, dict[ObjectRef, WaitRecord]] = {}
         self._proofs_by_run: dict[str, dict[ObjectRef, WaitRecord]] = {}
-        self._refusals: dict[str, ApiError] = {}
-        """The recent refusal of each namespace that has one."""
+        self._refusals: dict[tuple[str, bool], ApiError] = {}
+        """The recent refusals, by their namespace and by whether a CronJob was to own the record."""
         self._reflector = Reflector(api, Scope(KIND), self.table, WaitRecord.of)
         self.synced = self._reflector.synced
         self.event_handlers: list[Callable[[ObjectRef], None]] = []
@@ -90,6 +90,11 @@ class WaitRecordCache:
         """Return the proofs that were written for a dependent."""
         records = self._proofs_by_dependent_id.get(dependent.dependent_id, {}).values()
         return [record.proof for record in records if record.proof and record.belongs_to(dependent.owner)]
+
+    def of_cron_jobs(self, namespace: str, run: str) -> list[WaitRecord]:
+        """Return the proofs that the CronJobs of a namespace have for a run."""
+        records = self._proofs_by_run.get(run, {}).values()
+        return [record for record in records if record.cron_job_uid and record.key.namespace == namespace]
 
     def runs_of(self, outcome: JobOutcome) -> set[str]:
         """Return the runs of the proofs that cover an outcome. The empty string stands for proofs without a run."""
@@ -131,8 +136,8 @@ class WaitRecordCache:
             if record is None:
                 spec = {"passed": [], "run": outcome.job.observed_state.run, "outcome": outcome.stored()}
                 labels = {CONTENT_LABEL: "outcome", JOB_LABEL: _label_value(outcome.job.name)}
-                # An outcome outlives its Job and serves many dependents, so none of them can own it. But release 0.5.0
-                # takes a record without an owner for a restored one, so the namespace owns it.
+                # An outcome outlives its Job and serves many dependents, so none of them can own it. But a record
+                # without an owner counts as restored from a backup, so the namespace owns it.
                 owner = Revision(ObjectRef("Namespace", "", namespace.key), namespace.uid, namespace.uid)
                 if await self._create(key, spec, labels, owner):
                     return
@@ -173,18 +178,19 @@ class WaitRecordCache:
 
     async def _create(self, key: ObjectRef, spec: Json, labels: Mapping[str, str], owner: Revision) -> bool:
         """Create a record, and put it into the table. Return False if it existed."""
-        if refusal := self._refusals.get(key.namespace):
+        group = key.namespace, owner.ref.kind == "CronJob"  # a CRD of stored format 10 refuses only a CronJob's proofs
+        if refusal := self._refusals.get(group):
             raise refusal.with_traceback(None)
         try:
-            # Without strict validation, the CRD of release 0.5.0 would silently drop the outcome or the proof.
+            # Without strict validation, a CRD of stored format 7 would silently drop the outcome or the proof.
             body = await self._api.create(key, {"spec": spec}, labels, owner=owner_reference(owner), is_strict=True)
         except Conflict:
             await self._refresh(key)
             return False
         except ApiError as error:
             if not isinstance(error, ApiUnavailable):
-                self._refusals[key.namespace] = error
-                asyncio.get_running_loop().call_later(REFUSAL_KEPT_SECONDS, self._refusals.pop, key.namespace, None)
+                self._refusals[group] = error
+                asyncio.get_running_loop().call_later(REFUSAL_KEPT_SECONDS, self._refusals.pop, group, None)
             raise
         self.table.put_reply(key, WaitRecord.of(body), earlier=None)
         return True

@@ -5,7 +5,7 @@ A Deployment `web` that is scaled to zero may get its first pod after its Job `m
 
 Pods with a run and stored WaitRecords show which namespaces to watch. Workloads and Jobs come from those watches.
 Revisions (ReplicaSets and ControllerRevisions) are not watched. They are listed when a workload has changed, or a Job
-with a run has ended.
+with a run has ended. `CronJobRunTracker` is told to list the CronJobs when such a Job has appeared or ended.
 
 A *run* (`konductor.io/run`) names one execution of a pipeline, such as a release. An *outcome* is the last state of a
 Job, stored in a WaitRecord.
@@ -18,6 +18,7 @@ from typing import Final
 
 from konductor_core.conditions.evaluate import may_look
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+from konductor_core.controller.pods.waiting.wait_for.cron_job_runs import CronJobRunTracker
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
 from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Namespace, Pod, Table
@@ -49,6 +50,7 @@ class TemplateWatcher:
         *,
         jobs: JobCache,
         outcome_recorder: OutcomeRecorder,
+        cron_job_runs: CronJobRunTracker,
         records: Table[ObjectRef, WaitRecord],
     ) -> None:
         self._cache = cache
@@ -56,6 +58,7 @@ class TemplateWatcher:
         self._state_reader = state_reader
         self._jobs = jobs
         self._outcome_recorder = outcome_recorder
+        self._cron_job_runs = cron_job_runs
         self._revisions: dict[str, set[ObjectRef]] = {}
         """For each watched namespace: the revisions whose templates have `wait-for` and a run."""
         self._workload_queue = object_queue(self._follow_workload, workers=4, spacing=0.02)
@@ -102,6 +105,7 @@ class TemplateWatcher:
                 self._outcome_recorder.forget(revision)
             self._state_reader.watch(ObjectRef("Namespace", "", name), ())
             self._namespace_queue.forget(name)
+            self._cron_job_runs.forget_namespace(name)
 
     def _workload_changed(self, key: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None) -> None:
         """Queue a workload whose template has changed, and the namespaces whose revisions must be listed again."""
@@ -116,9 +120,11 @@ class TemplateWatcher:
             self._namespace_queue.add(key.namespace)
 
         # A Job with a run has appeared or ended.
-        is_new_state = after and (before is None or before.observed_state.is_final != after.observed_state.is_final)
+        old_state = before and (before.uid, before.observed_state.is_final)
+        is_new_state = after and old_state != (after.uid, after.observed_state.is_final)
         if after and after.job and after.observed_state.run and is_new_state:
             for namespace in self._namespaces_that_may_await(key.namespace):
+                self._cron_job_runs.queue_namespace(namespace)
                 is_watched = namespace in self._revisions
                 if after.observed_state.is_final or not is_watched:
                     self._namespace_queue.add(namespace)

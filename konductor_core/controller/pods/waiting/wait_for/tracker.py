@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.wait_for import is_remembered
+from konductor_core.controller.pods.waiting.wait_for.cron_job_runs import CronJobRunTracker
 from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS, ConditionEvaluator, PodState
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.lifecycle.pods import Pod
+    from konductor_core.rules.wait_for.records import WaitRecord
     from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
     from konductor_core.values.identity import ObjectRef
 
@@ -63,6 +65,7 @@ class _TrackedPod(PodState):
     """What the tracker keeps of a waiting pod."""
 
     revision: RevisionRef | None
+    run: str = ""
     has_read_records: bool = False
     """False if `pod_records` may be out of date, and must be read before the next judgement."""
     refusal: str = ""
@@ -97,8 +100,17 @@ class WaitForTracker:
         self._outcome_recorder = OutcomeRecorder(
             cache, state_reader, recorder, jobs=jobs, snapshot_reader=self._snapshot_reader, records=records
         )
+        self._cron_job_runs = CronJobRunTracker(
+            api, state_reader, recorder, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records
+        )
         self._template_watcher = TemplateWatcher(
-            cache, api, state_reader, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records.table
+            cache,
+            api,
+            state_reader,
+            jobs=jobs,
+            outcome_recorder=self._outcome_recorder,
+            cron_job_runs=self._cron_job_runs,
+            records=records.table,
         )
         self._record_adopter = RecordAdopter(cache, api, records)
         self._record_collector = RecordCollector(cache, api, jobs, records)
@@ -110,6 +122,7 @@ class WaitForTracker:
         self.event_handlers: list[Callable[[ObjectRef, float], None]] = []
         state_reader.event_handlers.append(self._target_changed)
         records.event_handlers.append(self._reread_records_of_family)
+        records.table.event_handlers.append(self._record_changed)
         cache.workloads.event_handlers.append(self._workload_changed)
 
     async def run(self) -> None:
@@ -120,6 +133,7 @@ class WaitForTracker:
                 self._snapshot_reader,
                 self._outcome_recorder,
                 self._template_watcher,
+                self._cron_job_runs,
                 self._record_adopter,
                 self._record_collector,
             ):
@@ -208,7 +222,7 @@ class WaitForTracker:
     def _track(self, pod: Pod) -> _TrackedPod:
         """Start or continue tracking a pod, and return what is kept of it."""
         if pod.key not in self._tracked:
-            self._tracked[pod.key] = _TrackedPod(revision=pod.revision)
+            self._tracked[pod.key] = _TrackedPod(revision=pod.revision, run=pod.requested.run)
             self._state_reader.follow(pod.key, _targets(pod))
         tracked = self._tracked[pod.key]
         if tracked.revision != pod.revision:  # the pod was adopted or orphaned
@@ -242,6 +256,16 @@ class WaitForTracker:
         for pod_ref in self._pods_by_family.get(family, ()):
             self._tracked[pod_ref].has_read_records = False
             self._target_changed(pod_ref)
+
+    def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+        """Have the pods of a run judged again when a CronJob gets or loses a proof for it. No pod names its CronJob."""
+        record = after if after and after.cron_job_uid else before
+        if record is None or not record.cron_job_uid:
+            return
+        for pod_ref, tracked in self._tracked.items():
+            if tracked.run == record.run and pod_ref.namespace == key.namespace:
+                tracked.has_read_records = False
+                self._target_changed(pod_ref)
 
     def _workload_changed(
         self, workload_ref: ObjectRef, before: AwaitedObject | None, after: AwaitedObject | None

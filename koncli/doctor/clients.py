@@ -1,0 +1,40 @@
+"""Checks whether clients or pods that are older than the previous release still call Redis."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from koncli.doctor.findings import Finding, doubtful, good
+from koncli.doctor.probe import RefusedError
+from konductor_core.storage.functions import LAST_USED
+from konductor_core.storage.old_clients import CHECK_ANSWERED, CHECK_BEGINS, REMEDY, UNSUPPORTED, OldCall, old_call
+from konductor_core.values.durations import SECOND
+
+if TYPE_CHECKING:
+    from koncli.doctor.probe import Probe
+
+
+def clients(probe: Probe) -> Finding:
+    """Ask the Redis Functions of each unsupported release when they were last called."""
+    try:
+        now_ms = int(probe.ask("TIME")[0]) * SECOND
+        calls = [call for library in UNSUPPORTED if (call := _last_call(probe, library, now_ms))]
+    except RefusedError as refused:
+        cause = "this release's functions are not loaded" if refused.lacks_functions else str(refused)
+        remedy = "first repair what the checks rights and functions report"
+        return Finding("unknown", f"not checked: {cause}", remedy, refused.lacks_functions)
+    if calls:
+        return doubtful("; ".join(map(str, calls)), REMEDY)
+    return good("no call from an unsupported release is known from the last 24 hours")
+
+
+def _last_call(probe: Probe, library: str, now_ms: int) -> OldCall | None:
+    """Return the last call of an unsupported library. None if that is not recent, or the server lacks the library."""
+    probe.ask("FCALL", CHECK_BEGINS, 0, library)
+    try:
+        last_used_ms = int(probe.ask("FCALL", library + LAST_USED, 0))
+    except RefusedError as refused:
+        if refused.lacks_functions:
+            return None
+        raise
+    return old_call(library, last_used_ms, probe.ask("FCALL", CHECK_ANSWERED, 0, library), now_ms)

@@ -1,0 +1,69 @@
+"""Lists the existing CronJobs that start early from their second run on. The webhook refuses only new ones.
+
+`konductor_core.check.early_starts` has the two rules: a selector that is the same in every run, and a Barrier without
+keys between two CronJobs.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from koncli.doctor.findings import doubtful
+from koncli.doctor.upgrade.changes import Affected, Change
+from konductor_core.check.early_starts import CronJobBarriers, constant_selectors, shared_barriers, unkeyed_spec
+from konductor_core.values.identity import GROUP, Kind
+from konductor_core.values.kube_objects import KubeObject
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from koncli.cluster.connection import Cluster
+    from koncli.doctor.findings import Finding
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
+
+__all__ = ["cron_jobs", "early_cron_jobs"]
+
+
+def cron_jobs(cluster: Cluster, own_namespace: str) -> Finding | None:
+    """Return the check `cronjobs`, or None if no CronJob that the user may list starts early.
+
+    A user who may not list all namespaces gets the CronJobs of `own_namespace`.
+    """
+    kinds = f"cronjobs.batch,{Kind.BARRIER.plural}.{GROUP}"
+    bodies, error = cluster.get_all(kinds, "--all-namespaces")
+    if error:
+        own_bodies, _ = cluster.get_all(kinds, f"--namespace={own_namespace}")
+        bodies = [*(body for body in bodies if KubeObject(body).namespace != own_namespace), *own_bodies]
+    entries = sorted(early_cron_jobs(bodies), key=lambda entry: (entry.namespace, entry.id))
+    if not entries:
+        return None
+    names = "; ".join(f"{entry.namespace} {entry.id} ({entry.detail})" for entry in entries)
+    remedies = "; ".join(change.remedy for change in Change if any(entry.change is change for entry in entries))
+    return doubtful(f"these CronJobs can start on the work of an earlier run: {names}", remedies)
+
+
+def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[Affected]:
+    """Yield each CronJob that waits in one of the two faulty ways, given the objects of a cluster. Does no I/O."""
+    objects = [listed for listed in map(KubeObject, bodies) if not listed.is_deleting]
+    users_of_barriers = []
+    specs = {}
+    for listed in objects:
+        if listed.body["kind"] == Kind.BARRIER and (spec := unkeyed_spec(listed.body)):
+            specs[listed.ref(Kind.BARRIER)] = spec
+        elif listed.body["kind"] == "CronJob":
+            users_of_barriers.append(CronJobBarriers.read(listed.body, listed.namespace, with_commands=True))
+            if selectors := constant_selectors(listed.body):
+                detail = f"waits for {', '.join(selectors)}"
+                yield Affected(Change.CRONJOB_SELECTOR, listed.namespace, listed.ref("CronJob").id, detail)
+
+    # One entry for each waiting CronJob names all its barriers, each with the CronJobs that arrive there.
+    arrivers: dict[ObjectRef, dict[ObjectRef, list[ObjectRef]]] = {}
+    for fault in shared_barriers(specs, users_of_barriers, users_of_barriers):
+        arrivers.setdefault(fault.waiter.ref, {}).setdefault(fault.barrier, []).append(fault.arriver.ref)
+    for waiter, by_barrier in arrivers.items():
+        waits = [
+            f"at {barrier.relative_to(waiter.namespace)} for {', '.join(ref.id for ref in refs)}"
+            for barrier, refs in by_barrier.items()
+        ]
+        yield Affected(Change.CRONJOB_BARRIER, waiter.namespace, waiter.id, f"waits {', and '.join(waits)}")

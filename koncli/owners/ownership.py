@@ -1,0 +1,146 @@
+"""Acquires for the pod or script that has called koncli, and lets the leases last for as long as that *owner* lives.
+
+A *lease* is a granted lock or permit. koncli exits right after the grant, so it cannot renew the lease itself. In a
+pod, it *binds* the lease: the lease stops expiring, and the controller releases it when the pod has ended. Elsewhere it
+leaves a process behind that renews the lease while the calling script runs. With `--ttl`, it does neither.
+"""
+
+from __future__ import annotations
+
+import math
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, cast
+
+from koncli.output.permits import LeaseOwner
+from koncli.owners import renewers
+from konductor_core.errors import KonductorError, LeaseLost
+from konductor_core.settings import callers
+from konductor_core.settings.exec_holders import MADE_UP_HOLDER
+from konductor_core.settings.sharing import ScriptPolicy
+from konductor_core.values import process
+from konductor_core.values.durations import SECOND, to_text
+from konductor_core.values.identity import GROUP, Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from koncli.app import App
+    from konductor_core.client import Konductor
+    from konductor_core.handles._sync.permits import PermitHandle
+    from konductor_core.handles.lease import Lease
+    from konductor_core.values.identity import ObjectRef
+
+DEFAULT_GRACE_MS: Final = 30_000
+"""Kubernetes' default of `terminationGracePeriodSeconds`. The controller uses the pod's own if that is longer."""
+
+
+class Ownership:
+    """One command that acquires. `holder` and `ttl` are its options."""
+
+    def __init__(self, app: App, holder: str | None, ttl: str | None) -> None:
+        self._app = app
+        self._holder = holder or app.settings.holder
+        self._has_ttl = ttl is not None
+        self._script = callers.script(app.env)
+        """The name of the process that has called koncli. Empty if koncli is a container's own command."""
+        self.is_exclusive = bool(self._script) and holder is None and app.settings.holder_is_default
+        """True if the holder's other scripts must not share the leases: nobody has chosen a name to share them."""
+
+    def client(self, namespace: str | None = None, shown: str = "konductor") -> Konductor:
+        """Return a client whose leases another koncli process can release. The arguments are those of `App.client`."""
+        client = self._app.client(namespace, shown)
+        if self.is_exclusive:
+            return client.as_pod(sharing=ScriptPolicy(self._script, process.container_start()))
+        return client.as_pod()
+
+    def handle(self, ref: ObjectRef) -> PermitHandle:
+        """Return the handle of an object that grants permits, on `client`."""
+        kind = Kind(ref.kind)
+        client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}")
+        return cast("PermitHandle", getattr(client, kind.key)(**self._app.named(ref)))
+
+    def keep(self, leases: Sequence[Lease], namespace: str) -> dict[str, LeaseOwner]:
+        """Let new leases last while their owner lives. Return the owner of each that has one, by the lease's `ref`."""
+        expiring = [lease for lease in leases if lease.ttl_ms]  # not the starts of a rate limit, which have no TTL
+        if self._has_ttl or not expiring:
+            return {}
+        try:
+            return self._keep(expiring, namespace)
+        except BaseException:
+            self._give_back(leases)
+            raise
+
+    def _keep(self, leases: Sequence[Lease], namespace: str) -> dict[str, LeaseOwner]:
+        client = self._app.client(namespace)
+        pod = process.owner(self._app.env)
+        # After a restart of the container, `koncli exec` makes up another name, and would wait for a bound lease.
+        is_holder_of_exec = self._holder == self._app.env.get(MADE_UP_HOLDER)
+        if pod.uid and not is_holder_of_exec and self._is_served(client, pod):
+            return {lease.ref: _bind(client, lease, pod) for lease in leases}
+        if not self._script:
+            return {}
+        renewers.start(self._app, client.settings, leases, self._script)
+        pid = callers.pid_of(self._script)
+        return {
+            lease.ref: LeaseOwner(
+                f"process/{pid}", f"expires in {to_text(lease.ttl_ms)}, renewed while process {pid} runs"
+            )
+            for lease in leases
+        }
+
+    def _is_served(self, client: Konductor, pod: process.Owner) -> bool:
+        """Return whether the pod's own controller serves the client's Redis and namespace, and so frees its leases."""
+        from konductor_core.flows.maintenance.installation import serves
+
+        if local_run := self._app.env.get(process.LOCAL_RUN):
+            namespaces, _, redis = local_run.partition(" ")
+            return redis == client.settings.redis.display and client.namespace in namespaces.split(",")
+        return bool(pod.installation) and client.driver.run(serves(pod.installation, client.namespace))
+
+    def _give_back(self, leases: Sequence[Lease]) -> None:
+        """Release after a failure, or the script's next attempt would be refused. A repeat keeps what it had before."""
+        from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
+
+        for lease in leases:
+            if self.is_exclusive and not lease.ref.startswith(f"{Kind.LEASE.key}/"):
+                lease.limit = CLEANUP_TIMEOUT
+                with suppress(KonductorError):
+                    lease.release()
+
+
+def renew(app: App, ref: ObjectRef, holder: str, token: int | None, ttl: str | None) -> Lease:
+    """Renew a holder's lease. In a pod and without a `ttl`, it lasts no longer than a minute after its `maxHold`.
+
+    The TTL of such a lease may be as long as `maxHold` itself, so a renewal would otherwise double that limit.
+    """
+    lease = app.permits(ref).renew(holder=holder, token=token, ttl=ttl)
+    if ttl is None and lease.ttl_ms and process.owner(app.env).uid:
+        from konductor_core.flows.acquisition import max_hold
+
+        left_ms = app.client(ref.namespace).driver.run(max_hold.renewable_for(lease._state))  # noqa: SLF001 - our own
+        if left_ms is not None and left_ms < lease.ttl_ms:
+            _expire_in(lease, left_ms)
+    return lease
+
+
+def _bind(client: Konductor, lease: Lease, pod: process.Owner) -> LeaseOwner:
+    """Let a lease last until its pod ends. Under `maxHold`, it expires when Redis would stop renewing it."""
+    from konductor_core.flows.acquisition import binding, max_hold
+
+    state = lease._state  # noqa: SLF001 - our own
+    name = pod.pod or pod.uid
+    duration = f"held until pod {name} ends"
+    left_ms = client.driver.run(max_hold.renewable_for(state)) if state.is_limited else None
+    if left_ms is not None:
+        _expire_in(lease, left_ms)
+        duration += f", for at most {to_text(lease.ttl_ms)}"
+    elif client.driver.run(binding.bind([state.keys], lease.holder, pod, DEFAULT_GRACE_MS, member=state.member)):
+        state.ttl_ms, state.deadline = 0, math.inf
+    else:
+        raise LeaseLost(f"{lease.ref} was lost right after its grant", hint="acquire it again")
+    return LeaseOwner(f"pod/{name}", duration)
+
+
+def _expire_in(lease: Lease, left_ms: int) -> None:
+    """Let a lease expire after a time, in whole seconds. That is at least one, because a TTL of 0 would never end."""
+    lease.renew(ttl=max(1, math.ceil(left_ms / SECOND)))

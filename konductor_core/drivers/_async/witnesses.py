@@ -1,0 +1,55 @@
+"""Asks the Sentinels, or the masters of a cluster, whether a server is still the master. Those are its *witnesses*."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from redis.exceptions import RedisError
+
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import reraise_interruption
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from konductor_core.drivers.options import Address
+
+__all__ = ["AsyncWitnesses"]
+
+ANSWER_TIMEOUT: Final = 1.0
+"""The most seconds that one witness gets."""
+SILENT_FOR: Final = 5.0
+"""Seconds for which a witness that did not answer is asked only if there is no majority without it."""
+
+
+class AsyncWitnesses:
+    """Polls witnesses, and remembers the silent ones: a lost node often takes both a replica and a witness."""
+
+    def __init__(self) -> None:
+        self._silent_until: dict[Address, float] = {}
+
+    async def agree(
+        self, witnesses: Sequence[Address], confirms: Callable[[Address, float], Any], until: float
+    ) -> bool:
+        """Return whether a majority of the witnesses answers, and every answer is yes.
+
+        `confirms(witness, until)` returns the answer of one witness, or raises `RedisError`.
+        """
+        now = boottime()
+        silent = {witness for witness in witnesses if now < self._silent_until.get(witness, 0.0)}
+        majority = len(witnesses) // 2 + 1
+        confirmations = 0
+        for asked_count, witness in enumerate(sorted(witnesses, key=silent.__contains__)):
+            if witness in silent and confirmations >= majority:
+                break
+            fair_share = (until - boottime()) / (len(witnesses) - asked_count)
+            try:
+                if not await confirms(witness, boottime() + min(ANSWER_TIMEOUT, fair_share)):
+                    return False
+            except RedisError as error:
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
+                self._silent_until[witness] = boottime() + SILENT_FOR
+            else:
+                self._silent_until.pop(witness, None)
+                confirmations += 1
+        return confirmations >= majority

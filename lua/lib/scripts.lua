@@ -1,0 +1,56 @@
+-- Keeps two scripts from sharing a lease under a default holder, such as their pod: both would work under one lock.
+--
+-- A *script* is a process that has acquired with koncli. It is a member of the lease, and its client is named
+-- 'script-<request>.<process>.<container>', or without '-<request>' if it may repeat its acquire. Only its own machine
+-- can tell whether a script has ended. So a request gets the names of the other scripts in the reply `held`, and
+-- continues the lease only once its option `ended` names them all. This file keeps no Redis key of its own.
+--
+-- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
+-- name is '<uid> <node> <client> <pod>'.
+
+--@import membership: membership
+--@export scripts
+
+local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
+
+local scripts = {}
+
+-- True if a request is that of a script.
+function scripts.is_script(request)
+  return string.match(request.member, SCRIPT) ~= nil
+end
+
+-- Returns the names of the other scripts of the request's pod, or outside pods of its host, that hold a lease.
+local function rivals_at(request, lease)
+  local rivals = {}
+  for _, client in ipairs(membership.clients(lease)) do
+    if client.name ~= request.member and string.match(client.name, SCRIPT) == request.uid then
+      rivals[#rivals + 1] = client.name
+    end
+  end
+  return rivals
+end
+
+-- Returns the other scripts that hold the leases of a script's request, one on each line. Returns nil if there are
+-- none, or the request says that all of them have ended.
+function scripts.rivals_of(request)
+  local ended = '\n' .. (request.ended or '') .. '\n'
+  local rivals, have_all_ended = {}, true
+  for _, item in ipairs(request.items) do
+    for _, rival in ipairs(rivals_at(request, item.lease)) do
+      rivals[#rivals + 1] = rival
+      have_all_ended = have_all_ended and string.find(ended, '\n' .. rival .. '\n', 1, true)
+    end
+  end
+  if have_all_ended then
+    return nil
+  end
+  return table.concat(rivals, '\n')
+end
+
+-- Removes the ended scripts from a lease that a script has just joined. Their shares may have no expiry.
+function scripts.remove_ended(request, lease)
+  for _, rival in ipairs(rivals_at(request, lease)) do
+    membership.leave(lease, rival)
+  end
+end

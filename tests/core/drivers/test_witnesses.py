@@ -1,0 +1,66 @@
+"""When the Sentinels confirm a master whose replica does not acknowledge."""
+
+import math
+
+import pytest
+import redis
+
+from konductor_core.drivers._sync.sentinels import Sentinels
+from konductor_core.drivers.credentials import fixed
+from konductor_core.drivers.options import Options
+
+MASTER = ("10.0.0.1", 6379)
+HEALTHY = {"name": "m", "ip": "10.0.0.1", "port": "6379", "flags": "master", "num-slaves": "1"}
+ANSWERS = {
+    "yes": {},
+    "failover": {"flags": "master,failover_in_progress,force_failover"},
+    "replaced": {"flags": "master,failover_in_progress", "failover-state": "reconf_slaves"},
+    "promoted": {"ip": "10.0.0.2", "flags": "s_down,master,failover_in_progress", "failover-state": "reconf_slaves"},
+    "down": {"flags": "s_down,master"},
+    "unreached": {"last-ok-ping-reply": "4000"},
+    "another": {"ip": "10.0.0.2"},
+    "unknown": {"name": "other"},
+}
+
+
+def sentinels_that_say(*answers):
+    """Return Sentinels with these answers, and the list of the answers that were asked for."""
+    asked = []
+
+    def ask(host, *_, until):
+        answer = answers[host[1]]
+        asked.append(answer)
+        if answer == "silent":
+            raise redis.TimeoutError
+        fields = {**HEALTHY, "last-ok-ping-reply": "900", **ANSWERS[answer]}
+        return [[word for pair in fields.items() for word in pair]]
+
+    hosts = [("sentinel", number) for number in range(len(answers))]
+    sentinels = Sentinels(hosts, "m", Options(fixed(None, None), 1, 1, {}))
+    sentinels.ask = ask
+    return sentinels, asked
+
+
+@pytest.mark.parametrize(
+    "answers, is_confirmed",
+    [
+        ("yes", True),
+        ("yes yes yes", True),
+        ("silent yes yes", True),
+        ("yes silent silent", False),
+        ("yes silent", False),
+        ("silent", False),
+        ("promoted yes yes", True),
+        *[(f"yes yes {answer}", False) for answer in ANSWERS if answer not in {"yes", "promoted"}],
+    ],
+)
+def test_a_majority_must_answer_and_none_may_doubt(answers, is_confirmed):
+    sentinels, _ = sentinels_that_say(*answers.split())
+    assert sentinels.confirm(MASTER, math.inf) is is_confirmed
+
+
+def test_a_silent_sentinel_does_not_delay_every_call(monkeypatch):
+    monkeypatch.setattr("konductor_core.drivers._sync.witnesses.SILENT_FOR", 3600)
+    sentinels, asked = sentinels_that_say("silent", "yes", "yes")
+    assert all(sentinels.confirm(MASTER, math.inf) for _ in range(3))
+    assert asked.count("silent") == 1
