@@ -17,8 +17,8 @@ from konductor_core.explain.live.awaited_pods import may_involve_failed_jobs, ta
 from konductor_core.explain.live.misspellings import absent_targets
 from konductor_core.rules.lifecycle.pod_problems import NamespacePods
 from konductor_core.rules.schedules import cron_job_of
-from konductor_core.values.failed_jobs import JobFailure
-from konductor_core.values.kube_objects import KubeJob, KubeObject
+from konductor_core.values.failed_jobs import JobFailure, JobProgress
+from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod
 from konductor_core.values.names import check_namespace
 
 if TYPE_CHECKING:
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
 
 __all__ = ["PodReader"]
 
@@ -55,14 +56,14 @@ class PodReader:
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
         if may_involve_failed_jobs(snapshot):
-            job_failures, job_outcomes = self._cached(_read_jobs, snapshot.namespace)
+            job_failures, job_outcomes = _failures_and_outcomes(self._cached(_read_jobs, snapshot.namespace))
             snapshot = replace(snapshot, job_failures=job_failures, job_outcomes=job_outcomes)
         # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
         for namespace in [*dict.fromkeys(target.namespace for target in targets)][:MAX_NAMESPACES_READ]:
             with suppress(InvalidInput):  # skip an invalid namespace name, which any pod could have written to Redis
-                if pods := self._cached(_read_pods, check_namespace(namespace)):
+                if pods := self._cached(self._read_pods, check_namespace(namespace)):
                     pods_by_target |= {
                         target: pods.behind(target) for target in targets if target.namespace == namespace
                     }
@@ -74,6 +75,18 @@ class PodReader:
                 names[namespace, kind] = self._cached(_read_names, check_namespace(namespace), kind)
         return replace(snapshot, awaited_pods=pods_by_target, cluster_names=names)
 
+    def _read_pods(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
+        """Return a namespace's pods that have not succeeded, with what else describes them; None if that fails."""
+        pods = cluster.get(namespace, "pods", "--field-selector=status.phase!=Succeeded")
+        if not pods:  # refused, which is not the same as an empty list
+            return None
+        services = cluster.get(namespace, "services")
+        events = cluster.get(namespace, "events", "--field-selector=type=Warning,involvedObject.kind=Pod")
+        # Only its Job shows whether the work of a failed pod has succeeded since.
+        has_failed_job_pod = any(pod.has_ended and pod.controlling_job.name for pod in map(KubePod, pods["items"]))
+        jobs = self._cached(_read_jobs, namespace) if has_failed_job_pod else {}
+        return NamespacePods(pods["items"], services.get("items", ()), events.get("items", ()), jobs.get("items", ()))
+
     def _cached(self, read: Callable[..., _Listing], *arguments: str) -> _Listing:
         """Return `read(cluster, *arguments)`, from the cache if that is recent enough."""
         call = read, *arguments
@@ -84,14 +97,18 @@ class PodReader:
         return cast("_Listing", listing)
 
 
-def _read_jobs(cluster: Cluster, namespace: str) -> tuple[dict[str, JobFailure], dict[str, str] | None]:
-    """Return the failed Jobs of a namespace, and the outcomes of all its Jobs. Those are None if listing fails."""
-    listing = cluster.get(namespace, "jobs")
+def _read_jobs(cluster: Cluster, namespace: str) -> Json:
+    """Return the list of a namespace's Jobs, or an empty mapping if listing fails."""
+    return cluster.get(namespace, "jobs")
+
+
+def _failures_and_outcomes(listing: Json) -> tuple[dict[str, JobFailure], dict[str, str] | None]:
+    """Return the failed Jobs in a list of Jobs, and the outcomes of all. The outcomes are None if listing failed."""
     if not listing:
         return {}, None
     jobs = [job for job in map(KubeJob, listing["items"]) if not job.is_deleting]
     failures = {
-        job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata), job.own_labels)
+        job.name: JobFailure(job.reason, job.created_ms, cron_job_of(job.metadata), job.own_labels, JobProgress.of(job))
         for job in jobs
         if job.outcome == "Failed"
     }
@@ -102,13 +119,3 @@ def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
     """Return the names of a kind's resources, except the Jobs of CronJobs: those have a new name each time."""
     resources = map(KubeObject, cluster.get(namespace, f"{kind.lower()}s").get("items", ()))
     return tuple(resource.name for resource in resources if resource.controller.get("kind") != "CronJob")
-
-
-def _read_pods(cluster: Cluster, namespace: str) -> NamespacePods | None:
-    """Return a namespace's pods that have not succeeded, with its Services and pod warnings; None if that fails."""
-    pods = cluster.get(namespace, "pods", "--field-selector=status.phase!=Succeeded")
-    if not pods:  # refused, which is not the same as an empty list
-        return None
-    services = cluster.get(namespace, "services")
-    events = cluster.get(namespace, "events", "--field-selector=type=Warning,involvedObject.kind=Pod")
-    return NamespacePods(pods["items"], services.get("items", ()), events.get("items", ()))

@@ -23,11 +23,12 @@ from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK, Annotation
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.rules.arrivals.attempts import Attempt, called
-from konductor_core.rules.arrivals.jobs import Job, pod_of, ranges_of, ranges_text
+from konductor_core.rules.arrivals.jobs import Job, pod_of
 from konductor_core.rules.arrivals.outcomes import real_successes
 from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
+from konductor_core.values.index_ranges import ranges_of, ranges_text
 from konductor_core.values.kube_objects import (
     JOB_INDEX,
     KubeJob,

@@ -28,9 +28,9 @@ from koncli.rerun.wait_for import futile_waits, refuse_early_start
 from konductor_core.errors import Denied, KonductorError
 from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
-from konductor_core.rules.arrivals.jobs import ranges_text
 from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.index_ranges import ranges_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence

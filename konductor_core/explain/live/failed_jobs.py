@@ -20,7 +20,9 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.pods.annotations import SUPERSEDED
 from konductor_core.values import pod_names
+from konductor_core.values.failed_jobs import FailedPod, JobProgress
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.index_ranges import is_within, ranges_of, ranges_text
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
 from konductor_core.values.selectors import is_selector, selects
@@ -48,7 +50,7 @@ class FailedJob(NamedTuple):
 
     ref: ObjectRef
     pod: str
-    """Its last pod. Empty if the controller knows none."""
+    """Its last pod, not counting the indexes that have succeeded. Empty if the controller knows none."""
     origin: Origin
     """The origin of `pod`. Without a pod, it has only the Job's name."""
     expired_waits: tuple[PastWait, ...]
@@ -86,7 +88,7 @@ class FailedJobs:
         self._pods: defaultdict[str, list[JobPod]] = defaultdict(list)
         """The pods of each Job, the oldest first."""
         self._last_success_ms: dict[str, int] = {}
-        """By the name of a CronJob, or else of a Job: when its last pod that has succeeded was created."""
+        """By the name of a CronJob, or else of a Job: when the last pod of its last successful Job was created."""
         self._jobs: dict[str, FailedJob | None] = {}
         """The results of `get`, which a long chain of Jobs needs again and again."""
         self._faults: set[str] = set()
@@ -97,8 +99,10 @@ class FailedJobs:
             is_of_earlier_job = job in listed and pod.origin.created_ms < listed[job].created_ms
             if not is_of_earlier_job:
                 self._pods[job].append(pod)
-            if pod.origin.result.state == SUCCEEDED:
-                self._last_success_ms[pod.origin.group] = pod.origin.created_ms
+        self._last_pods = {job: self._find_last_pod(job) for job in self._pods}
+        for job, (_, origin) in self._last_pods.items():
+            if origin.result.state == SUCCEEDED and job not in listed:
+                self._last_success_ms[origin.group] = max(origin.created_ms, self._last_success_ms.get(origin.group, 0))
 
     def get(self, name: str) -> FailedJob | None:
         """Return a Job if it has failed, or if its last pod has ended without success."""
@@ -192,13 +196,16 @@ class FailedJobs:
         return is_of_run(self._last_pod(name).origin.run, run, is_selected=False)
 
     def first_failed_pod(self, name: str) -> JobPod | None:
-        """Return the first pod of a Job that has failed by itself and still exists. Retries often only follow it."""
-        last_run = self._last_pod(name).origin.run
-        for pod in self._pods.get(name, ()):
-            has_own_failure = pod.origin.result.state == FAILED and not self._expired_waits(*pod)
-            if has_own_failure and not pod.origin.gone_ms and pod.origin.run == last_run:
-                return pod
-        return None
+        """Return the pod to blame, among the pods of a Job that have failed by themselves and still exist."""
+        origins = {}
+        for pod, origin in self._pods_of_last_run(name):
+            has_own_failure = origin.result.state == FAILED and not self._expired_waits(pod, origin)
+            if has_own_failure and not origin.gone_ms:
+                origins[pod] = origin
+        culprits = self._progress(name).culprits(
+            FailedPod(pod, origin.job_index, origin.ended_ms or origin.created_ms) for pod, origin in origins.items()
+        )
+        return JobPod(culprits[0], origins[culprits[0]]) if culprits else None
 
     def cron_job_of(self, name: str) -> str:
         """Return the CronJob of a Job, or "" if it has none. For a Job that was not listed, its name must tell."""
@@ -208,8 +215,37 @@ class FailedJobs:
         return "" if cron_job == name else cron_job
 
     def _last_pod(self, name: str) -> JobPod:
-        pods = self._pods.get(name)
-        return pods[-1] if pods else JobPod("", Origin("Job", name))
+        return self._last_pods.get(name) or JobPod("", Origin("Job", name))
+
+    def _find_last_pod(self, name: str) -> JobPod:
+        """Return a Job's newest pod. The success of one index does not hide an older pod of an unfinished index."""
+        newest_pod = self._pods[name][-1]
+        if self._outcomes and self._outcomes.get(name) == "Complete":  # a `successPolicy` may do without some indexes
+            return newest_pod
+        progress = self._progress(name)
+        newest_by_index = {pod.origin.job_index: pod for pod in self._pods_of_last_run(name)}
+        unfinished = []
+        for index, pod in newest_by_index.items():
+            may_be_of_earlier_job = pod.origin.gone_ms and name not in self.listed
+            if not is_within(index, progress.completed) and not may_be_of_earlier_job:
+                unfinished.append(pod)
+        unfinished.sort(key=lambda pod: (is_within(pod.origin.job_index, progress.failed), pod.origin.created_ms))
+        return unfinished[-1] if unfinished else newest_pod
+
+    def _pods_of_last_run(self, name: str) -> list[JobPod]:
+        pods = self._pods.get(name, [])
+        return [pod for pod in pods if pod.origin.run == pods[-1].origin.run]
+
+    def _progress(self, name: str) -> JobProgress:
+        """Return a Job's progress as the cluster shows it, or else as the origins of its pods show it."""
+        if name in self.listed and (progress := self.listed[name].progress):
+            return progress
+        origins = [pod.origin for pod in self._pods_of_last_run(name)]
+        # Only the newest pod of an index counts, because an older success is that of an earlier Job with this name.
+        states = {origin.job_index: origin.result.state for origin in origins}
+        completed = [int(index) for index, state in states.items() if state == SUCCEEDED and index.isdecimal()]
+        succeeded = sum(origin.result.state == SUCCEEDED and not origin.gone_ms for origin in origins)
+        return JobProgress(succeeded, ranges_of(ranges_text(completed)))
 
     def _expired_waits(self, pod: str, origin: Origin) -> tuple[PastWait, ...]:
         """Return the waits in which a pod has ended without success."""

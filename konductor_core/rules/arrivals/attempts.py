@@ -52,6 +52,7 @@ __all__ = [
     "Attempt",
     "Exit",
     "called",
+    "end_time_ms",
     "exit_of",
     "is_expiring",
     "is_superseded",
@@ -367,7 +368,7 @@ class Attempt:
             awaits_keeper=requested.on_lost == "signal" and not pod.has_ended,
             exit=exit_of(pod),
             created_ms=pod.created_ms,
-            ended_ms=_ended_ms(pod, requested.main_containers) if ended else 0,
+            ended_ms=end_time_ms(pod, requested.main_containers) if ended else 0,
             deleted_ms=_deleted_ms(pod),
         )
 
@@ -534,7 +535,7 @@ def _deleted_ms(pod: KubePod) -> int:
     return max(0, moment_ms(pod.metadata.get("deletionTimestamp")) - grace_ms)
 
 
-def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:
+def end_time_ms(pod: KubePod, names: Sequence[str]) -> int:
     """Return when the last of the containers `names` ended, or else when a condition of the pod last changed."""
     states = [status.get("state") or {} for status in pod.app_statuses if not names or status["name"] in names]
     ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]

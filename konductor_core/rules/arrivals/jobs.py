@@ -8,7 +8,6 @@ template. Each pod, real or not, is an `Attempt` at the Job's work. Does no I/O.
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
@@ -19,15 +18,13 @@ from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.attempts import Attempt, called
 from konductor_core.rules.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.index_ranges import Ranges, is_within, ranges_of
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, KubeJob
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
-__all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text"]
-
-Ranges = tuple[tuple[int, int], ...]
-"""The first and the last index of each range."""
+__all__ = ["Job", "owes_arrivals", "pod_of"]
 
 MAX_TEMPLATES: Final = 1_000
 """The most templates of a Job whose indexes each arrive at another object or under another ID."""
@@ -212,29 +209,6 @@ def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
     except InvalidInput:
         # The webhook refuses such pods, or they use `$(label:…)` for a label that is added only when they are created.
         return by_index, ()
-
-
-def ranges_of(text: str) -> Ranges:
-    """Return the first and last index of each range in `0,2-4`."""
-    bounds = re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", text)
-    return tuple((int(first), int(last or first)) for first, last in bounds)
-
-
-def is_within(index: str, ranges: Ranges) -> bool:
-    """Return whether one of the ranges contains an index."""
-    return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
-
-
-def ranges_text(indexes: Iterable[int]) -> str:
-    """Return indexes as `0,2-4`."""
-    ranges: list[tuple[int, int]] = []
-    for index in sorted(indexes):
-        if ranges and ranges[-1][1] == index - 1:
-            first, _ = ranges.pop()
-            ranges.append((first, index))
-        else:
-            ranges.append((index, index))
-    return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
 
 
 def pod_of(job: KubeJob, cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:

@@ -30,6 +30,7 @@ __all__ = [
     "has_ended",
     "is_job_superseded",
     "outcome_of",
+    "own_failures",
     "real_successes",
     "replaceable_until",
 ]
@@ -137,12 +138,17 @@ def first_failure(pods: Sequence[Attempt]) -> Attempt | None:
 
     If that pod is gone, prefer one that failed in the same way and still has its log.
     """
+    failed_pods = own_failures(pods)
+    same_failures = [pod for pod in failed_pods if pod.why == failed_pods[0].why]
+    return min(same_failures, key=lambda pod: pod.gone, default=None)
+
+
+def own_failures(pods: Sequence[Attempt]) -> list[Attempt]:
+    """Return the pods whose own work has failed, in the order of their failures."""
     # Leave out the pods that failed in a wait, or in one of Konductor's containers without the loss of a lease.
     failed_pods = [pod for pod in pods if pod.has_failed_by_itself and not pod.failed_waits()]
     failed_pods = [pod for pod in failed_pods if pod.lost_lease or not is_own_container(pod.exit.container)]
-    failed_pods.sort(key=lambda pod: pod.ended_ms or pod.created_ms)
-    same_failures = [pod for pod in failed_pods if pod.why == failed_pods[0].why]
-    return min(same_failures, key=lambda pod: pod.gone, default=None)
+    return sorted(failed_pods, key=lambda pod: pod.ended_ms or pod.created_ms)
 
 
 def fatal_waits(pods: Sequence[Attempt]) -> tuple[str, ...]:

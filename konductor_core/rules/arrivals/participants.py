@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.models.failures import Failure
 from konductor_core.rules.arrivals.attempts import UNKNOWN, Exit
-from konductor_core.rules.arrivals.jobs import is_within
+from konductor_core.values.index_ranges import is_within
 from konductor_core.values.participants import Participant, participant_of
 
 if TYPE_CHECKING:

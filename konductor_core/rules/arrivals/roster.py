@@ -27,6 +27,7 @@ from konductor_core.rules.arrivals.outcomes import (
     has_ended,
     is_job_superseded,
     outcome_of,
+    own_failures,
 )
 from konductor_core.rules.arrivals.participants import Entry, EntryGroup
 from konductor_core.values.durations import SECOND
@@ -403,7 +404,10 @@ class _GroupCount:
         job = self._job
         if job is None or self._is_superseded or not (job.outcome == "Failed" or job.has_failed(last.index)):
             return last  # no Job has given up after failed retries, so no earlier pod shows the cause
-        return first_failure(self._pods_by_index[last.index]) or last
+        pods = self._pods_by_index[last.index]
+        if job.succeeded and not last.index:  # without indexes, any success may have been the retry of an early failure
+            pods = own_failures(pods)[-1:]
+        return first_failure(pods) or last
 
     def _list_unconfirmed(self, participant: Participant, lost: int, pending_arrivals: int) -> None:
         """List work that the Job counts as done, but whose pods no controller has seen. That fails no object."""

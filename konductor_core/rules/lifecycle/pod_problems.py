@@ -9,10 +9,12 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Final, get_args
 
 from konductor_core.pods.annotations import STOPPED
-from konductor_core.rules.arrivals.attempts import Exit, exit_of
+from konductor_core.rules.arrivals.attempts import Exit, end_time_ms, exit_of
 from konductor_core.rules.lifecycle.pods import Pod, owners_of
 from konductor_core.values.awaited_pods import AwaitedPod, PodProblem
-from konductor_core.values.kube_objects import KubeObject, KubePod, is_own_container
+from konductor_core.values.failed_jobs import FailedPod, JobProgress
+from konductor_core.values.index_ranges import is_within
+from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod, is_own_container
 from konductor_core.values.shapes import mapping
 
 if TYPE_CHECKING:
@@ -31,9 +33,12 @@ MOST_PODS: Final = 20
 
 
 class NamespacePods:
-    """The pods, Services and warning Events of one namespace, as the API lists them."""
+    """The pods, Services, warning Events and Jobs of one namespace, as the API lists them."""
 
-    def __init__(self, pods: Iterable[Json], services: Iterable[Json], events: Iterable[Json]) -> None:
+    def __init__(
+        self, pods: Iterable[Json], services: Iterable[Json], events: Iterable[Json], jobs: Iterable[Json]
+    ) -> None:
+        self._progress = {f"job/{job.name}": JobProgress.of(job) for job in map(KubeJob, jobs)}
         relevant_pods = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
         self._pods = sorted(relevant_pods, key=lambda pod: (-pod.created_ms, pod.name))
         self._by_id: defaultdict[str, list[KubePod]] = defaultdict(list)
@@ -52,7 +57,7 @@ class NamespacePods:
     def behind(self, target: ObjectRef) -> tuple[AwaitedPod, ...]:
         """Return the pods of a target that are not ready: in the order of `PodProblem`, and then the newest first.
 
-        If all its pods have failed, the first failure comes first.
+        Of the failed pods of a Job, the one to blame comes first.
         """
         pods = self._by_id.get(target.id, [])
         service = self._services.get(target.name) if target.kind == "Service" else None
@@ -63,18 +68,30 @@ class NamespacePods:
                 labels = ",".join(f"{name}={value}" for name, value in selector.items())
                 return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
 
-        # A pod that has failed matters only until it is replaced.
-        pods = [pod for pod in pods if not pod.has_ended] or sorted(pods, key=_first_failure_first)
+        pods = _pods_that_matter(pods, self._progress.get(target.id, JobProgress()))
         # `condition` returns a pod's condition only if its status is True.
         unready_pods = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
         unready_pods.sort(key=lambda pod: get_args(PodProblem).index(pod.problem))
         return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in unready_pods[:MOST_PODS])
 
 
-def _first_failure_first(pod: KubePod) -> tuple[bool, int]:
-    """Return the sort key of a failed pod. One that never got to run the user's containers says least."""
+def _pods_that_matter(pods: list[KubePod], progress: JobProgress) -> list[KubePod]:
+    """Return the pods that have not ended, and then the failed pods that nothing has replaced."""
+    active_pods = [pod for pod in pods if not pod.has_ended]
+    # While the Job is at work, only an index in `failedIndexes` is sure to get no retry.
+    failed_pods = {
+        pod.name: pod for pod in pods if pod.has_ended and (not active_pods or is_within(pod.index, progress.failed))
+    }
+    names = progress.culprits(
+        FailedPod(pod.name, pod.index, end_time_ms(pod, ()) or pod.created_ms) for pod in failed_pods.values()
+    )
+    return [*active_pods, *sorted((failed_pods[name] for name in names), key=_has_no_failure_of_its_own)]
+
+
+def _has_no_failure_of_its_own(pod: KubePod) -> bool:
+    """Return whether none of the user's containers has failed in a failed pod. Such a pod says least."""
     container = exit_of(pod).container
-    return not container or is_own_container(container), pod.created_ms
+    return not container or is_own_container(container)
 
 
 def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:

@@ -4,7 +4,7 @@ import itertools
 from datetime import UTC, datetime
 
 from konductor_core.pods.annotations import COORDINATED_LABEL, POOL, WORK
-from konductor_core.rules.arrivals.jobs import ranges_text
+from konductor_core.values.index_ranges import ranges_text
 from konductor_core.values.kube_objects import JOB_INDEX, job_labels
 from tests.controller.emulation import pods, workloads
 

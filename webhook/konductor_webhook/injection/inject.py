@@ -42,7 +42,7 @@ from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_
 from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.attempts import called
-from konductor_core.rules.arrivals.jobs import is_within, ranges_of
+from konductor_core.values.index_ranges import is_within, ranges_of
 from konductor_core.values.kube_objects import JOB_INDEX, KubePod
 from konductor_core.values.shapes import items, mapping, named
 from konductor_webhook.injection.checks import (

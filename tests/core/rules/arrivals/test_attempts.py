@@ -7,9 +7,10 @@ import pytest
 
 from konductor_core.pods.annotations import DONE_INDEXES, KEEPER
 from konductor_core.rules.arrivals.attempts import Attempt
-from konductor_core.rules.arrivals.jobs import Job, pod_of, ranges_text
+from konductor_core.rules.arrivals.jobs import Job, pod_of
 from konductor_core.rules.arrivals.tombstones import Tombstone, data_of
 from konductor_core.rules.schedules import SCHEDULED
+from konductor_core.values.index_ranges import ranges_text
 from konductor_core.values.kube_objects import JOB_INDEX, KubeJob
 from tests.core.rules.bodies import CREATED, ENDED, JOB_ENDED, asked, exited, indexed, job, job_body, pod, pod_body
 from tests.core.rules.counting import buried

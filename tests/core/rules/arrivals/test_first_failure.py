@@ -78,6 +78,11 @@ def test_the_first_failure_is_the_cause_only_if_failures_have_ended_the_work(its
     assert named_pods(its_job, *pods) == [named]
 
 
+def test_a_job_without_indexes_is_not_blamed_on_a_failure_that_a_success_may_have_made_good():
+    pods = [attempt(number, end, pool=True) for number, end in enumerate([OOM, CRASH, REFUSED])]
+    assert named_pods(job("Failed", spec=THREE, succeeded=1), *pods) == ["p1"]
+
+
 def test_each_index_names_its_own_first_failure():
     pods = [attempt(number, end, index=number % 2) for number, end in enumerate([OOM, OOM, CRASH, CRASH])]
     assert named_pods(job("Failed", spec=indexed(2)), *pods) == ["p0", "p1"]
