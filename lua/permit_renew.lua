@@ -72,6 +72,9 @@ local function extend(lease, token, ttl, member, by_name)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     -- The caller has the token but is no member, so it may still work when all members have ended.
     membership.set(lease, 'adopted', '1')
+    if lease.pod and string.find(lease.pod, '^//process/') then -- the process that has asked may have handed it on
+      membership.set(lease, 'pod', nil)
+    end
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
   if not member or (by_name and is_alone) then

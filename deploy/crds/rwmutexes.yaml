@@ -215,6 +215,9 @@ spec:
                     within:
                       description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
+                    process:
+                      description: Outside pods, the Python process that has asked.
+                      type: string
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
@@ -298,6 +301,9 @@ spec:
                       type: string
                     within:
                       description: Outside pods, the holder of the enclosing koncli exec.
+                      type: string
+                    process:
+                      description: Outside pods, the Python process that has asked.
                       type: string
                     followers:
                       description: The other members of the holder that wait with it.

@@ -14,6 +14,7 @@ The holders and waiters of a pod that uses the objects of another namespace begi
 from __future__ import annotations
 
 import os
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from konductor_core import flows
@@ -190,7 +191,18 @@ class Caller(NamedTuple):
             name = process.arrival_name(os.environ, holder) or holder
         shown_name = name or self.holder or self.task or self.base
         name_in_namespace = holder_in(namespace, self.home, shown_name)
-        return flows.latches.waiter_name(name_in_namespace, self.owner.place)
+        owner = self.owner if self.holder else self._owner_with_process()
+        return flows.latches.waiter_name(name_in_namespace, owner.place)
+
+    def _owner_with_process(self) -> Owner:
+        """Return the `owner`, and outside pods this process in it.
+
+        Each request without a named holder has a name of its own. So only the process shows `explain` that the holder
+        of one lock is the waiter for another. A client may be used after a fork, so `owner` cannot have the process.
+        """
+        if self.owner.pod or self.owner.within:
+            return self.owner
+        return _with_process(self.owner, self.task or self.base, callers.this())
 
     def signature(self, namespace: str) -> str:
         """Return the words with which the history of an object in a namespace says who has acted on it.
@@ -247,7 +259,7 @@ class Caller(NamedTuple):
             objects,
             permits,
             name_in_namespace,
-            self.owner,
+            self.owner if named_holder else self._owner_with_process(),
             ttl_ms,
             may_be_endless,
             check_priority(priority),
@@ -264,6 +276,11 @@ class Caller(NamedTuple):
         """Return a TTL in milliseconds. Raises `InvalidInput` below 100 ms, and for 0 outside pods without `force`."""
         may_be_endless = force or bool(self.owner.uid)  # in a pod, the pod's end ends the lease
         return lease_ttl_ms(ttl, endless=may_be_endless)
+
+
+@lru_cache(maxsize=16)  # each acquire calls this
+def _with_process(owner: Owner, base: str, process_name: str) -> Owner:
+    return owner._replace(process=f"{base}/{process_name}")
 
 
 def warn_uncounted(target: str, who: str, example: str) -> None:

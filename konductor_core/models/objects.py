@@ -85,6 +85,7 @@ class Listener(Model):
     within: str = field(
         default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
+    process: str = field(default="", metadata=text("Outside pods, the Python process that has asked.", sparse=True))
     since_ms: int = field(metadata=moment("The start time."))
     request: str = field(metadata=text("The ID of the request."))
 

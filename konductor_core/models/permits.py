@@ -114,6 +114,7 @@ class Holder(Model):
     within: str = field(
         default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
+    process: str = field(default="", metadata=text("Outside pods, the Python process that has asked.", sparse=True))
     pending: bool = field(
         default=False,
         metadata=flag("Granted to a waiter that has not confirmed it yet.", sparse=True) | stored("claim"),
@@ -167,6 +168,7 @@ class Waiter(Model):
     within: str = field(
         default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
+    process: str = field(default="", metadata=text("Outside pods, the Python process that has asked.", sparse=True))
     followers: tuple[LeaseMember, ...] = field(
         default=(), metadata=items("The other members of the holder that wait with it.", LeaseMember, sparse=True)
     )

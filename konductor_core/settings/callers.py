@@ -12,6 +12,7 @@ import re
 import sys
 import threading
 from contextlib import contextmanager
+from functools import cache
 from stat import S_IWUSR
 from typing import TYPE_CHECKING, Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -64,9 +65,13 @@ class _Process(NamedTuple):
         return f"{self.pid}-{self.start}-{_machine()}"
 
 
+@cache
 def this() -> str:
     """Return the name of this process."""
     return name_of(os.getpid())
+
+
+os.register_at_fork(after_in_child=this.cache_clear)
 
 
 def name_of(pid: int) -> str:

@@ -1,5 +1,5 @@
-#!lua name=konductor_6ee25dea18
-local LIBRARY = 'konductor_6ee25dea18'
+#!lua name=konductor_b1eabf31ac
+local LIBRARY = 'konductor_b1eabf31ac'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1696,8 +1696,11 @@ local MEMBERS_LIMIT = 1000
 local OTHER_FIELDS = 50 -- the most fields of a lease or request that are no members
 local FIELDS_PER_STEP = 20
 local SLASH = 47 -- the byte of '/'
+local function is_pod(pod)
+  return pod and pod ~= '' and string.byte(pod) ~= SLASH
+end
 local function member_name(pod, uid, node, client)
-  if not pod or string.byte(pod) == SLASH then
+  if not is_pod(pod) then
     pod = ''
   end
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
@@ -1743,12 +1746,13 @@ lib[70] = MEMBER
 lib[71] = MEMBERS_LIMIT
 lib[72] = client_of
 lib[73] = is_crowded
-lib[74] = member_name
-lib[75] = read_members
-lib[76] = read_whole
+lib[74] = is_pod
+lib[75] = member_name
+lib[76] = read_members
+lib[77] = read_whole
 end
 do
-local read_whole = lib[76]
+local read_whole = lib[77]
 local lease_key, pulse_key, spare_key = lib[14], lib[18], lib[21]
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000 -- ms
@@ -1813,15 +1817,15 @@ local function prolong_for_grace(object, holder, expiry)
   object.changed = true
   return true
 end
-lib[77] = LONGEST_OUTAGE
-lib[78] = keep_spare
-lib[79] = prolong_for_grace
-lib[80] = prolong_spare
-lib[81] = read_pulse
-lib[82] = write_pulse
+lib[78] = LONGEST_OUTAGE
+lib[79] = keep_spare
+lib[80] = prolong_for_grace
+lib[81] = prolong_spare
+lib[82] = read_pulse
+lib[83] = write_pulse
 end
 do
-local read_pulse, write_pulse = lib[81], lib[82]
+local read_pulse, write_pulse = lib[82], lib[83]
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
   local grace_until, moving_until = read_pulse()
@@ -1891,11 +1895,11 @@ function pauses.both(object)
   local inherited_text = inherited and inherited.stored or ''
   return own_text, inherited_text
 end
-lib[83] = pauses
+lib[84] = pauses
 end
 do
 local record = lib[35]
-local pauses = lib[83]
+local pauses = lib[84]
 local slot_pauses = {}
 function slot_pauses.load(object, most_lines)
   local state = object.slots
@@ -1982,12 +1986,12 @@ function slot_pauses.save(object)
   end
   return usable
 end
-lib[84] = slot_pauses
+lib[85] = slot_pauses
 end
 do
 local set = lib[37]
 local hold_key, lease_key = lib[9], lib[14]
-local slot_pauses = lib[84]
+local slot_pauses = lib[85]
 local SLOTS_LIMIT = 256
 local slots = {}
 local function names_in(list)
@@ -2100,14 +2104,14 @@ function slots.save(object)
     set(object, 'idle', state.order)
   end
 end
-lib[85] = slots
+lib[86] = slots
 end
 do
 local set = lib[37]
 local keys = lib[51]
-local pauses = lib[83]
+local pauses = lib[84]
 local plain = lib[65]
-local slots = lib[85]
+local slots = lib[86]
 local limits = {}
 local read_hash = plain.reader{'keyed', 'permits'}
 local function override_of(overrides, key)
@@ -2208,7 +2212,7 @@ function limits.save(object)
     narrow(object)
   end
 end
-lib[86] = limits
+lib[87] = limits
 end
 do
 local set = lib[37]
@@ -2278,20 +2282,20 @@ local function conclude_key(object, holders)
   local deletable_at = not object.done and ends
   key_lists.note_use(object, users, deletable_at)
 end
-lib[87] = conclude_key
+lib[88] = conclude_key
 end
 do
-local prolong_for_grace = lib[79]
+local prolong_for_grace = lib[80]
 local check_types, record, save, set = lib[31], lib[35], lib[36], lib[37]
-local conclude_key = lib[87]
+local conclude_key = lib[88]
 local MENTIONS, keys = lib[49], lib[51]
 local lasting_keys = lib[47]
-local limits = lib[86]
+local limits = lib[87]
 local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[3], lib[11], lib[14], lib[15], lib[21]
 local plain = lib[65]
 local forget, remember = lib[39], lib[45]
 local shares = lib[69]
-local slots = lib[85]
+local slots = lib[86]
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
@@ -2526,32 +2530,33 @@ end
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
-lib[88] = STARTED
-lib[89] = check_count
-lib[90] = conclude
-lib[91] = drop_lease
-lib[92] = end_lease
-lib[93] = entry_of
-lib[94] = expect_end
-lib[95] = fits
-lib[96] = head_of
-lib[97] = in_use
-lib[98] = is_too_large
-lib[99] = lifecycle
-lib[100] = next_expiry
-lib[101] = object_for
-lib[102] = object_named
-lib[103] = object_of_key
-lib[104] = return_lease
-lib[105] = terms_of
+lib[89] = STARTED
+lib[90] = check_count
+lib[91] = conclude
+lib[92] = drop_lease
+lib[93] = end_lease
+lib[94] = entry_of
+lib[95] = expect_end
+lib[96] = fits
+lib[97] = head_of
+lib[98] = in_use
+lib[99] = is_too_large
+lib[100] = lifecycle
+lib[101] = next_expiry
+lib[102] = object_for
+lib[103] = object_named
+lib[104] = object_of_key
+lib[105] = return_lease
+lib[106] = terms_of
 end
 do
 local pod_fields = lib[67]
 local record, set = lib[35], lib[37]
+local is_pod = lib[74]
 local guest_of, lease_key = lib[7], lib[14]
-local entry_of, expect_end = lib[93], lib[94]
+local entry_of, expect_end = lib[94], lib[95]
 local shares = lib[69]
-local slots = lib[85]
+local slots = lib[86]
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -2657,7 +2662,7 @@ local function count_transition(object, holder)
 end
 local function grant_fields(request)
   local fields = {}
-  if request.pod ~= '' and request.pod ~= request.holder then
+  if is_pod(request.pod) and request.pod ~= request.holder then
     fields[#fields + 1], fields[#fields + 2] = 'pod', request.pod
   end
   if request.since then
@@ -2696,19 +2701,19 @@ local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, is_unconfirmed)
 end
-lib[106] = add_lease
-lib[107] = describe_lease
-lib[108] = grant
-lib[109] = keep_endless
-lib[110] = moment_after
-lib[111] = moment_for
-lib[112] = set_expiry
-lib[113] = set_permits
-lib[114] = ttl_for
+lib[107] = add_lease
+lib[108] = describe_lease
+lib[109] = grant
+lib[110] = keep_endless
+lib[111] = moment_after
+lib[112] = moment_for
+lib[113] = set_expiry
+lib[114] = set_permits
+lib[115] = ttl_for
 end
 do
-local LONGEST_OUTAGE = lib[77]
-local keep_endless = lib[109]
+local LONGEST_OUTAGE = lib[78]
+local keep_endless = lib[110]
 local client_of = lib[72]
 local acquire_keys = lib[3]
 local AFTER_ALL_TEXT = '\127' -- sorts after every printable ASCII character
@@ -2786,16 +2791,16 @@ function acquires.keep(lease)
     end
   end
 end
-lib[115] = acquires
+lib[116] = acquires
 end
 do
-local acquires = lib[115]
-local keep_spare, prolong_spare, read_pulse = lib[78], lib[80], lib[81]
-local moment_after, set_expiry = lib[110], lib[112]
+local acquires = lib[116]
+local keep_spare, prolong_spare, read_pulse = lib[79], lib[81], lib[82]
+local moment_after, set_expiry = lib[111], lib[113]
 local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[70], lib[71], lib[72],
-  lib[73], lib[74], lib[75]
+  lib[73], lib[75], lib[76]
 local lease_key, spare_key = lib[14], lib[21]
-local return_lease = lib[104]
+local return_lease = lib[105]
 local recall, remember = lib[42], lib[45]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
@@ -3179,11 +3184,11 @@ function membership.list(lease)
   end
   return texts
 end
-lib[116] = membership
+lib[117] = membership
 end
 do
 local MEMBERS_LIMIT = lib[71]
-local membership = lib[116]
+local membership = lib[117]
 local STEPS_LISTED = 100
 local LEFT_PODS_LISTED = 20
 local LINES_PER_ITERATION = 20
@@ -3318,16 +3323,16 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = line
   end
 end
-lib[117] = hold_pods
+lib[118] = hold_pods
 end
 do
-local hold_pods = lib[117]
+local hold_pods = lib[118]
 local HISTORY_LENGTH = lib[27]
-local membership = lib[116]
+local membership = lib[117]
 local hold_key, holds_key, meta_of, split_id = lib[9], lib[10], lib[15], lib[23]
-local lifecycle, object_named = lib[99], lib[102]
+local lifecycle, object_named = lib[100], lib[103]
 local FIELDS, records = lib[1], lib[2]
-local slots = lib[85]
+local slots = lib[86]
 local WEEK = 604800000
 local MOST_RECORDS = 1000 -- of an object with all its keys
 local MOST_SHOWN = 50 -- records in a reply
@@ -3606,14 +3611,14 @@ function hold_records.restore(hold)
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
-lib[118] = hold_records
+lib[119] = hold_records
 end
 do
-local hold_pods = lib[117]
-local hold_records = lib[118]
+local hold_pods = lib[118]
+local hold_records = lib[119]
 local record = lib[35]
-local member_name = lib[74]
-local membership = lib[116]
+local member_name = lib[75]
+local membership = lib[117]
 local holds_key = lib[10]
 local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
@@ -3811,15 +3816,15 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[119] = holds
+lib[120] = holds
 end
 do
-local hold_records = lib[118]
-local holds = lib[119]
+local hold_records = lib[119]
+local holds = lib[120]
 local record, set = lib[35], lib[37]
-local membership = lib[116]
+local membership = lib[117]
 local lease_key = lib[14]
-local in_use, lifecycle = lib[97], lib[99]
+local in_use, lifecycle = lib[98], lib[100]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
 local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 local max_hold = {}
@@ -3881,7 +3886,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[120] = max_hold
+lib[121] = max_hold
 end
 do
 local set = lib[37]
@@ -3919,14 +3924,14 @@ end
 function newest.stops(object, token)
   return object.conflict == 'Replace' and newest.of(object).stops == token
 end
-lib[121] = newest
+lib[122] = newest
 end
 do
 local is_uninvited = lib[66]
 local record, wake = lib[35], lib[38]
-local read_members = lib[75]
+local read_members = lib[76]
 local is_parked, lease_key, request_key, wake_key = lib[13], lib[14], lib[19], lib[25]
-local entry_of, object_named = lib[93], lib[102]
+local entry_of, object_named = lib[94], lib[103]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
@@ -4150,24 +4155,24 @@ local function promote(object)
     end
   end
 end
-lib[122] = confirm
-lib[123] = followers_of
-lib[124] = forget_waiter
-lib[125] = gone_from
-lib[126] = invite_back
-lib[127] = leave_queue
-lib[128] = order_of
-lib[129] = promote
-lib[130] = is_listening
-lib[131] = read_request
-lib[132] = request_of
-lib[133] = waiter_row
-lib[134] = wake_followers
+lib[123] = confirm
+lib[124] = followers_of
+lib[125] = forget_waiter
+lib[126] = gone_from
+lib[127] = invite_back
+lib[128] = leave_queue
+lib[129] = order_of
+lib[130] = promote
+lib[131] = is_listening
+lib[132] = read_request
+lib[133] = request_of
+lib[134] = waiter_row
+lib[135] = wake_followers
 end
 do
 local namespace_of = lib[17]
-local head_of, terms_of = lib[96], lib[105]
-local request_of = lib[132]
+local head_of, terms_of = lib[97], lib[106]
+local request_of = lib[133]
 local shares = lib[69]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -4272,16 +4277,16 @@ local function has_contender(object, holder)
     or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
     or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
-lib[135] = BACKFILL_SCAN
-lib[136] = has_contender
-lib[137] = next_contender
+lib[136] = BACKFILL_SCAN
+lib[137] = has_contender
+lib[138] = next_contender
 end
 do
 local record, set, wake = lib[35], lib[37], lib[38]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
-local drop_lease, entry_of, head_of, object_named, terms_of = lib[91], lib[93], lib[96], lib[102], lib[105]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[124], lib[125], lib[126],
-  lib[130], lib[131]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[92], lib[94], lib[97], lib[103], lib[106]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[125], lib[126], lib[127],
+  lib[131], lib[132]
 local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
 local CHECKED_AT_ONCE = 500 -- claims
@@ -4406,22 +4411,22 @@ local function stand_guard(object, asks_in)
   try('HSET', object.meta, 'guarded', text(NOW + latest))
   return latest
 end
-lib[138] = call_guard
-lib[139] = check_grants
-lib[140] = note_offer
-lib[141] = stand_guard
-lib[142] = test_next_waiters
+lib[139] = call_guard
+lib[140] = check_grants
+lib[141] = note_offer
+lib[142] = stand_guard
+lib[143] = test_next_waiters
 end
 do
-local next_contender = lib[137]
+local next_contender = lib[138]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of, lease_key, namespace_of, request_key = lib[7], lib[14], lib[17], lib[19]
-local newest = lib[121]
-local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[93], lib[94], lib[95], lib[98],
-  lib[102], lib[105]
-local leave_queue, order_of, promote = lib[127], lib[128], lib[129]
+local newest = lib[122]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[94], lib[95], lib[96], lib[99],
+  lib[103], lib[106]
+local leave_queue, order_of, promote = lib[128], lib[129], lib[130]
 local shares = lib[69]
-local slot_pauses = lib[84]
+local slot_pauses = lib[85]
 local function is_narrower(one, other)
   if one.narrowness == other.narrowness then
     return one.object.id < other.object.id
@@ -4621,13 +4626,13 @@ local function settle(request, served_object)
   end
   return false, move(request, places, places[#places].object)
 end
-lib[143] = enter_queue
-lib[144] = is_placed
-lib[145] = mark_waiter
-lib[146] = places_for
-lib[147] = settle
-lib[148] = stands_in
-lib[149] = sticking_point
+lib[144] = enter_queue
+lib[145] = is_placed
+lib[146] = mark_waiter
+lib[147] = places_for
+lib[148] = settle
+lib[149] = stands_in
+lib[150] = sticking_point
 end
 do
 local pod_fields = lib[67]
@@ -4635,10 +4640,10 @@ local note_awaited, record, wake = lib[33], lib[35], lib[38]
 local key_lists = lib[46]
 local MEMBER, MEMBERS_LIMIT = lib[70], lib[71]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[13], lib[14], lib[19], lib[20], lib[25]
-local entry_of, object_named, terms_of = lib[93], lib[102], lib[105]
-local enter_queue, is_placed, places_for, stands_in = lib[143], lib[144], lib[146], lib[148]
+local entry_of, object_named, terms_of = lib[94], lib[103], lib[106]
+local enter_queue, is_placed, places_for, stands_in = lib[144], lib[145], lib[147], lib[149]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[123], lib[127], lib[131], lib[134]
+local followers_of, leave_queue, read_request, wake_followers = lib[124], lib[128], lib[132], lib[135]
 local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
@@ -4862,17 +4867,17 @@ local function join_queues(request, stored)
     end
   end
 end
-lib[150] = await_creation
-lib[151] = challenge
-lib[152] = drop_outdated
-lib[153] = follow
-lib[154] = join_queues
-lib[155] = keep_request
-lib[156] = leader_of
-lib[157] = leave_queues
-lib[158] = conflict_fields
-lib[159] = pass_place
-lib[160] = use_reservation
+lib[151] = await_creation
+lib[152] = challenge
+lib[153] = drop_outdated
+lib[154] = follow
+lib[155] = join_queues
+lib[156] = keep_request
+lib[157] = leader_of
+lib[158] = leave_queues
+lib[159] = conflict_fields
+lib[160] = pass_place
+lib[161] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -4925,14 +4930,14 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[161] = competitors
+lib[162] = competitors
 end
 do
-local competitors = lib[161]
-local leader_of = lib[156]
+local competitors = lib[162]
+local leader_of = lib[157]
 local is_parked = lib[13]
-local newest = lib[121]
-local read_request = lib[131]
+local newest = lib[122]
+local read_request = lib[132]
 local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -5063,18 +5068,18 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[162] = ages
+lib[163] = ages
 end
 do
-local ages = lib[162]
-local competitors = lib[161]
-local conflict_fields, leave_queues = lib[158], lib[157]
-local holds = lib[119]
+local ages = lib[163]
+local competitors = lib[162]
+local conflict_fields, leave_queues = lib[159], lib[158]
+local holds = lib[120]
 local record, wake = lib[35], lib[38]
-local membership = lib[116]
+local membership = lib[117]
 local request_key = lib[19]
-local newest = lib[121]
-local read_request, wake_followers = lib[131], lib[134]
+local newest = lib[122]
+local read_request, wake_followers = lib[132], lib[135]
 local memory_key, recall = lib[40], lib[42]
 local WEEK = 604800000 -- ms
 local conflicts = {}
@@ -5253,14 +5258,14 @@ function conflicts.enter(request)
     conflicts.keep_entrant(object, request)
   end
 end
-lib[163] = conflicts
+lib[164] = conflicts
 end
 do
-local leave_queues = lib[157]
+local leave_queues = lib[158]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of = lib[7]
-local entry_of, is_too_large, object_named = lib[93], lib[98], lib[102]
-local leave_queue, request_of = lib[127], lib[132]
+local entry_of, is_too_large, object_named = lib[94], lib[99], lib[103]
+local leave_queue, request_of = lib[128], lib[133]
 local BATCH = 500 -- waiters that are read at once
 local function must_ask_again(object, request)
   local is_unjudged = object.conflict and not request.competitor
@@ -5315,21 +5320,21 @@ local function eject_all(object)
     end
   end
 end
-lib[164] = eject_all
+lib[165] = eject_all
 end
 do
-local check_grants, note_offer = lib[139], lib[140]
-local conflicts = lib[163]
-local BACKFILL_SCAN, next_contender = lib[135], lib[137]
-local eject_all = lib[164]
+local check_grants, note_offer = lib[140], lib[141]
+local conflicts = lib[164]
+local BACKFILL_SCAN, next_contender = lib[136], lib[138]
+local eject_all = lib[165]
 local set, wake = lib[37], lib[38]
 local key_lists = lib[46]
-local grant, moment_after, ttl_for = lib[108], lib[110], lib[114]
+local grant, moment_after, ttl_for = lib[109], lib[111], lib[115]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
-local entry_of, in_use, object_named, terms_of = lib[93], lib[97], lib[102], lib[105]
-local mark_waiter, settle = lib[145], lib[147]
+local entry_of, in_use, object_named, terms_of = lib[94], lib[98], lib[103], lib[106]
+local mark_waiter, settle = lib[146], lib[148]
 local plain = lib[65]
-local leave_queue, promote, read_request, wake_followers = lib[127], lib[129], lib[131], lib[134]
+local leave_queue, promote, read_request, wake_followers = lib[128], lib[130], lib[132], lib[135]
 local shares = lib[69]
 local FEATURES_OF_MESSAGE = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, defaultkeyttl = true, done = true, keyttl = true,
@@ -5453,16 +5458,16 @@ local function serve()
     end
   until not must_repeat
 end
-lib[165] = serve
+lib[166] = serve
 end
 do
-local call_guard, test_next_waiters = lib[138], lib[142]
+local call_guard, test_next_waiters = lib[139], lib[143]
 local announce, set, wake = lib[28], lib[37], lib[38]
-local max_hold = lib[120]
+local max_hold = lib[121]
 local request_key = lib[19]
-local conclude, head_of, in_use, next_expiry, terms_of = lib[90], lib[96], lib[97], lib[100], lib[105]
-local slot_pauses = lib[84]
-local serve = lib[165]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[91], lib[97], lib[98], lib[101], lib[106]
+local slot_pauses = lib[85]
+local serve = lib[166]
 local WATCHERS = 6
 local STAGGER = 25 -- ms between the looks of one watcher and the next
 local NEVER = -1 -- in place of the ms until a look
@@ -5567,26 +5572,26 @@ local function finish()
     end
   end
 end
-lib[166] = WATCHERS
-lib[167] = finish
-lib[168] = look_again
-lib[169] = next_moment
-lib[170] = note_look
+lib[167] = WATCHERS
+lib[168] = finish
+lib[169] = look_again
+lib[170] = next_moment
+lib[171] = note_look
 end
 do
-local competitors = lib[161]
+local competitors = lib[162]
 local record, save, wake = lib[35], lib[36], lib[38]
 local key_lists = lib[46]
 local keys = lib[51]
 local acquire_keys, index_key, lease_key = lib[3], lib[12], lib[14]
-local pauses = lib[83]
-local drop_lease, lifecycle = lib[91], lib[99]
+local pauses = lib[84]
+local drop_lease, lifecycle = lib[92], lib[100]
 local plain = lib[65]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[127]
+local leave_queue = lib[128]
 local next_epoch, recall, remember = lib[41], lib[42], lib[45]
 local shares = lib[69]
-local slots = lib[85]
+local slots = lib[86]
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
 local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach', 'resumes'}
@@ -5807,7 +5812,7 @@ end
 end
 do
 local HISTORY_LENGTH, announce_at = lib[27], lib[29]
-local member_name = lib[74]
+local is_pod, member_name = lib[74], lib[75]
 local plain = lib[65]
 local note_pod = lib[68]
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
@@ -5881,9 +5886,10 @@ local function token_after(last_token)
   end
   return text(last_token + 1)
 end
-local function note_member(lease_hash, pod, uid, node, client)
-  if pod == '' and uid == '' and node == '' and client == '' then
-    return false
+local function member_fields(pod, uid, node, client)
+  local has_only_pod = pod ~= '' and uid == '' and node == '' and client == ''
+  if has_only_pod then -- as for a program outside pods, whose acquire a table would slow down
+    return 'pod', pod
   end
   local fields = {}
   for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
@@ -5891,15 +5897,14 @@ local function note_member(lease_hash, pod, uid, node, client)
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
   end
-  call('HSET', lease_hash, unpack(fields))
-  return true
+  return unpack(fields)
 end
 local function add_event(meta, event, holder, token, permits, detail, ...)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', event, 'holder', holder,
     'token', token, 'permits', permits, 'detail', detail, 'name', '', ...)
 end
 local function record_grant(meta, holder, token, ends, pod)
-  if pod == '' or pod == holder then
+  if not is_pod(pod) or pod == holder then
     add_event(meta, 'granted', holder, token, '1', ends)
   else
     add_event(meta, 'granted', holder, token, '1', ends, 'pod', pod)
@@ -5942,11 +5947,9 @@ local function acquire_shortcut(meta, args)
     return nil
   end
   local lease_hash, token = meta .. ':lease:' .. holder, token_after(last_token)
-  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id)
-  local has_member = note_member(lease_hash, pod, uid, node, client)
-  if has_member then
-    note_pod(prefix, uid, installation) -- records which installation of Konductor has marked the pod
-  end
+  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id,
+    member_fields(pod, uid, node, client))
+  note_pod(prefix, uid, installation) -- records which installation of Konductor has marked the pod
   call('PEXPIREAT', lease_hash, ends)
   record_grant(meta, holder, token, ends, pod)
   local ends_during_calm = NOW + ttl < calm_until
@@ -6012,20 +6015,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', NO_NEXT_CHANGE}
 end
-lib[171] = acquire_shortcut
-lib[172] = release_shortcut
+lib[172] = acquire_shortcut
+lib[173] = release_shortcut
 end
 do
-local finish = lib[167]
+local finish = lib[168]
 local announce, record = lib[28], lib[35]
 local USES = lib[50]
 local client_of = lib[72]
-local membership = lib[116]
+local membership = lib[117]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
-local conclude, object_for, return_lease = lib[90], lib[101], lib[104]
-local forget_waiter = lib[124]
+local conclude, object_for, return_lease = lib[91], lib[102], lib[105]
+local forget_waiter = lib[125]
 local recall, recall_reply, remember = lib[42], lib[43], lib[45]
-local release_shortcut = lib[172]
+local release_shortcut = lib[173]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
@@ -6158,18 +6161,18 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[167]
-local keep_spare = lib[78]
-local hold_pods = lib[117]
-local hold_records = lib[118]
+local finish = lib[168]
+local keep_spare = lib[79]
+local hold_pods = lib[118]
+local hold_records = lib[119]
 local announce = lib[28]
 local USES = lib[50]
-local moment_after, set_expiry = lib[110], lib[112]
-local max_hold = lib[120]
+local moment_after, set_expiry = lib[111], lib[113]
+local max_hold = lib[121]
 local client_of = lib[72]
-local membership = lib[116]
-local STARTED, conclude, lifecycle, object_for = lib[88], lib[90], lib[99], lib[101]
-local confirm = lib[122]
+local membership = lib[117]
+local STARTED, conclude, lifecycle, object_for = lib[89], lib[91], lib[100], lib[102]
+local confirm = lib[123]
 local function renew_alone(lease, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
@@ -6204,6 +6207,9 @@ local function extend(lease, token, ttl, member, by_name)
   local ends = moment_after(ttl)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     membership.set(lease, 'adopted', '1')
+    if lease.pod and string.find(lease.pod, '^//process/') then -- the process that has asked may have handed it on
+      membership.set(lease, 'pod', nil)
+    end
   end
   local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
   if not member or (by_name and is_alone) then
@@ -6272,8 +6278,8 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local set_expiry = lib[112]
-local membership = lib[116]
+local set_expiry = lib[113]
+local membership = lib[117]
 local binding = {}
 function binding.mark(lease, grace, installation)
   membership.set(lease, 'grace', text(grace))
@@ -6289,16 +6295,16 @@ function binding.bind(lease, member, grace, installation)
   binding.mark(lease, grace, installation)
   object.span = nil
 end
-lib[173] = binding
+lib[174] = binding
 end
 do
-local binding = lib[173]
-local finish = lib[167]
-local moment_after, set_expiry = lib[110], lib[112]
-local membership = lib[116]
-local newest = lib[121]
-local check_count, entry_of, object_named = lib[89], lib[93], lib[102]
-local confirm = lib[122]
+local binding = lib[174]
+local finish = lib[168]
+local moment_after, set_expiry = lib[111], lib[113]
+local membership = lib[117]
+local newest = lib[122]
+local check_count, entry_of, object_named = lib[90], lib[94], lib[103]
+local confirm = lib[123]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
@@ -6346,10 +6352,10 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local binding = lib[173]
-local finish = lib[167]
-local membership = lib[116]
-local check_count, lifecycle, object_named = lib[89], lib[99], lib[102]
+local binding = lib[174]
+local finish = lib[168]
+local membership = lib[117]
+local check_count, lifecycle, object_named = lib[90], lib[100], lib[103]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local MOST_HOLDERS = 3
 local BIND_AT = 1 / 3 -- the part of the TTL that is left when a lease is bound
@@ -6441,11 +6447,11 @@ operation('permit_retain', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local record = lib[35]
-local membership = lib[116]
-local object_of_key, return_lease = lib[103], lib[104]
-local forget_waiter = lib[124]
+local membership = lib[117]
+local object_of_key, return_lease = lib[104], lib[105]
+local forget_waiter = lib[125]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -6489,13 +6495,13 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[167]
-local hold_records = lib[118]
-local holds = lib[119]
+local finish = lib[168]
+local hold_records = lib[119]
+local holds = lib[120]
 local USES = lib[50]
-local moment_after = lib[110]
-local membership = lib[116]
-local object_for = lib[101]
+local moment_after = lib[111]
+local membership = lib[117]
+local object_for = lib[102]
 local function keep(hold, callers_seen)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
@@ -6537,12 +6543,12 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[167]
-local hold_pods = lib[117]
-local hold_records = lib[118]
-local holds = lib[119]
+local finish = lib[168]
+local hold_pods = lib[118]
+local hold_records = lib[119]
+local holds = lib[120]
 local USES = lib[50]
-local object_for = lib[101]
+local object_for = lib[102]
 local FIELDS, records = lib[1], lib[2]
 local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
@@ -6572,9 +6578,9 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[167]
+local finish = lib[168]
 local record = lib[35]
-local object_of_key = lib[103]
+local object_of_key = lib[104]
 local recall_reply, remember = lib[43], lib[45]
 operation('permit_lost', GROWS, function()
   local request_id, holder, token, detail = unpack(ARGV, 1, 4)
@@ -6590,10 +6596,10 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[167]
-local max_hold = lib[120]
+local finish = lib[168]
+local max_hold = lib[121]
 local lease_key = lib[14]
-local object_of_key = lib[103]
+local object_of_key = lib[104]
 operation('permit_time_left', FREES, function()
   local holder, token = unpack(ARGV, 1, 2)
   local object = object_of_key() -- the object that KEY names
@@ -6608,17 +6614,17 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[161]
-local finish, next_moment = lib[167], lib[169]
-local hold_records = lib[118]
+local competitors = lib[162]
+local finish, next_moment = lib[168], lib[170]
+local hold_records = lib[119]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local membership = lib[116]
+local membership = lib[117]
 local lease_key = lib[14]
-local pauses = lib[83]
-local in_use, object_for = lib[97], lib[101]
+local pauses = lib[84]
+local in_use, object_for = lib[98], lib[102]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[123], lib[132], lib[133]
+local followers_of, request_of, waiter_row = lib[124], lib[133], lib[134]
 local shares = lib[69]
 local MOST_NAMESPACES = 100
 local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
@@ -6762,7 +6768,7 @@ do
 local listeners_of = lib[56]
 local awaited_key, meta_of = lib[5], lib[15]
 local records = lib[2]
-local read_request, waiter_row = lib[131], lib[133]
+local read_request, waiter_row = lib[132], lib[134]
 local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
@@ -6813,7 +6819,7 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local membership = lib[116]
+local membership = lib[117]
 local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
 local scripts = {}
 function scripts.is_script(request)
@@ -6847,21 +6853,21 @@ function scripts.remove_ended(request, lease)
     membership.leave(lease, rival)
   end
 end
-lib[174] = scripts
+lib[175] = scripts
 end
 do
-local acquires = lib[115]
-local has_contender = lib[136]
+local acquires = lib[116]
+local has_contender = lib[137]
 local is_uninvited, pod_fields = lib[66], lib[67]
 local record, wake = lib[35], lib[38]
-local moment_for, set_expiry, set_permits, ttl_for = lib[111], lib[112], lib[113], lib[114]
+local moment_for, set_expiry, set_permits, ttl_for = lib[112], lib[113], lib[114], lib[115]
 local client_of = lib[72]
-local membership = lib[116]
+local membership = lib[117]
 local alive_key, is_parked, request_key = lib[4], lib[13], lib[19]
-local newest = lib[121]
-local end_lease, entry_of, fits, is_too_large = lib[92], lib[93], lib[95], lib[98]
-local confirm = lib[122]
-local scripts = lib[174]
+local newest = lib[122]
+local end_lease, entry_of, fits, is_too_large = lib[93], lib[94], lib[96], lib[99]
+local confirm = lib[123]
+local scripts = lib[175]
 local function first_item(request, test)
   for _, item in ipairs(request.items) do
     if test(item) then
@@ -7073,17 +7079,17 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[175] = first_item
-lib[176] = is_of_predecessor
-lib[177] = keep_all
-lib[178] = lease_of
+lib[176] = first_item
+lib[177] = is_of_predecessor
+lib[178] = keep_all
+lib[179] = lease_of
 end
 do
-local use_reservation = lib[160]
+local use_reservation = lib[161]
 local MAKES = lib[48]
-local member_name = lib[74]
+local member_name = lib[75]
 local id_of, request_key = lib[11], lib[19]
-local check_count, conclude, object_named = lib[89], lib[90], lib[102]
+local check_count, conclude, object_named = lib[90], lib[91], lib[103]
 local plain = lib[65]
 local FIRST_PAIR = 10 -- the position in ARGV of the first further object or option
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
@@ -7152,14 +7158,14 @@ local function read_arguments()
   use_reservation(request) -- at a rate limit, a pod takes over what its parked request has got
   return request
 end
-lib[179] = read_arguments
+lib[180] = read_arguments
 end
 do
-local BACKFILL_SCAN = lib[135]
+local BACKFILL_SCAN = lib[136]
 local namespace_of = lib[17]
-local in_use = lib[97]
+local in_use = lib[98]
 local shares = lib[69]
-local slot_pauses = lib[84]
+local slot_pauses = lib[85]
 local function permits_of_start(object, start)
   local weight = object.extra > 0 and call('HGET', object.weights, start)
   return tonumber(weight or 1)
@@ -7239,17 +7245,17 @@ local function retry_after(request)
   end
   return nil
 end
-lib[180] = retry_after
+lib[181] = retry_after
 end
 do
-local stand_guard = lib[141]
-local look_again, note_look = lib[168], lib[170]
-local retry_after = lib[180]
-local first_item = lib[175]
-local holds = lib[119]
-local moment_for = lib[111]
+local stand_guard = lib[142]
+local look_again, note_look = lib[169], lib[171]
+local retry_after = lib[181]
+local first_item = lib[176]
+local holds = lib[120]
+local moment_for = lib[112]
 local lease_key, namespace_of = lib[14], lib[17]
-local STARTED, entry_of, in_use = lib[88], lib[93], lib[97]
+local STARTED, entry_of, in_use = lib[89], lib[94], lib[98]
 local records = lib[2]
 local shares = lib[69]
 local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
@@ -7329,34 +7335,34 @@ local function reply_without_grant(request, code, object, next_change, winner)
   local reply = records.append({code, next_change}, request.remarks or {})
   return records.append(reply, describe_obstacle(request, code, object, rank, winner))
 end
-lib[181] = reply_to_grant
-lib[182] = reply_without_grant
+lib[182] = reply_to_grant
+lib[183] = reply_without_grant
 end
 do
-local read_arguments = lib[179]
-local reply_to_grant, reply_without_grant = lib[181], lib[182]
-local ages = lib[162]
-local conflicts = lib[163]
-local has_contender = lib[136]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[151], lib[152], lib[153],
-  lib[154], lib[155], lib[156]
-local finish = lib[167]
+local read_arguments = lib[180]
+local reply_to_grant, reply_without_grant = lib[182], lib[183]
+local ages = lib[163]
+local conflicts = lib[164]
+local has_contender = lib[137]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[152], lib[153], lib[154],
+  lib[155], lib[156], lib[157]
+local finish = lib[168]
 local is_uninvited = lib[66]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[175], lib[176], lib[177], lib[178]
-local holds = lib[119]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[176], lib[177], lib[178], lib[179]
+local holds = lib[120]
 local announce, record = lib[28], lib[35]
 local key_lists = lib[46]
-local add_lease, describe_lease, grant, moment_for = lib[106], lib[107], lib[108], lib[111]
-local max_hold = lib[120]
+local add_lease, describe_lease, grant, moment_for = lib[107], lib[108], lib[109], lib[112]
+local max_hold = lib[121]
 local is_parked = lib[13]
-local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[88], lib[90],
-  lib[93], lib[95], lib[96], lib[98], lib[99], lib[104]
-local stands_in = lib[148]
+local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[89], lib[91],
+  lib[94], lib[96], lib[97], lib[99], lib[100], lib[105]
+local stands_in = lib[149]
 local plain = lib[65]
 local note_pod = lib[68]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[124], lib[127], lib[131], lib[134]
-local acquire_shortcut = lib[171]
-local serve = lib[165]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[125], lib[128], lib[132], lib[135]
+local acquire_shortcut = lib[172]
+local serve = lib[166]
 local AT_ONCE_FEATURES = {cap = true, defaultkeyttl = true, keyttl = true, window = true}
 local NO_NEXT_CHANGE = -1
 local function would_never_end(request, object)
@@ -7637,15 +7643,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[159]
-local finish = lib[167]
+local pass_place = lib[160]
+local finish = lib[168]
 local record = lib[35]
 local key_lists = lib[46]
-local membership = lib[116]
+local membership = lib[117]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
-local check_count, entry_of, object_named, object_of_key, return_lease = lib[89], lib[93], lib[102], lib[103],
-  lib[104]
-local leave_queue = lib[127]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[90], lib[94], lib[103], lib[104],
+  lib[105]
+local leave_queue = lib[128]
 local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
 local function give_up_lease(object, entry, request_id, member)
   if not call('ZSCORE', object.leases, entry) then
@@ -7708,16 +7714,16 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local conflicts = lib[163]
-local await_creation = lib[150]
-local WATCHERS, finish, look_again, note_look = lib[166], lib[167], lib[168], lib[170]
+local conflicts = lib[164]
+local await_creation = lib[151]
+local WATCHERS, finish, look_again, note_look = lib[167], lib[168], lib[169], lib[171]
 local is_uninvited = lib[66]
 local key_lists = lib[46]
-local moment_for, set_expiry = lib[111], lib[112]
+local moment_for, set_expiry = lib[112], lib[113]
 local is_parked, lease_key, request_key, sequence_key = lib[13], lib[14], lib[19], lib[20]
-local entry_of, object_named = lib[93], lib[102]
-local stands_in, sticking_point = lib[148], lib[149]
-local read_request = lib[131]
+local entry_of, object_named = lib[94], lib[103]
+local stands_in, sticking_point = lib[149], lib[150]
+local read_request = lib[132]
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
@@ -7907,16 +7913,16 @@ end)
 end
 do
 local pod_fields = lib[67]
-local hold_records = lib[118]
+local hold_records = lib[119]
 local save, set, wake = lib[36], lib[37], lib[38]
 local MAKES = lib[48]
-local add_lease, moment_after, set_permits = lib[106], lib[110], lib[113]
-local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[70], lib[71], lib[72], lib[74]
-local membership = lib[116]
+local add_lease, moment_after, set_permits = lib[107], lib[111], lib[114]
+local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[70], lib[71], lib[72], lib[75]
+local membership = lib[117]
 local lease_key, split_id = lib[14], lib[23]
-local drop_lease, object_named = lib[91], lib[102]
+local drop_lease, object_named = lib[92], lib[103]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[127]
+local leave_queue = lib[128]
 local recall = lib[42]
 local lost_leases = {}
 function lost_leases.check(leases)
@@ -8031,15 +8037,15 @@ function lost_leases.bring_back_bound(new_object, leases)
     end
   end
 end
-lib[183] = lost_leases
+lib[184] = lost_leases
 end
 do
 local save, set = lib[36], lib[37]
 local MAKES = lib[48]
-local lost_leases = lib[183]
-local membership = lib[116]
-local object_named = lib[102]
-local slots = lib[85]
+local lost_leases = lib[184]
+local membership = lib[117]
+local object_named = lib[103]
+local slots = lib[86]
 local placeholders = {}
 function placeholders.check(list)
   for _, placeholder in ipairs(list or {}) do
@@ -8096,18 +8102,18 @@ function placeholders.add_missing(opened_object, list)
   end
   return count
 end
-lib[184] = placeholders
+lib[185] = placeholders
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local record = lib[35]
 local key_lists = lib[46]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[183]
+local lost_leases = lib[184]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
-local lifecycle, object_of_key = lib[99], lib[103]
+local lifecycle, object_of_key = lib[100], lib[104]
 local FIELDS, records = lib[1], lib[2]
 local function changes_window(object, spec)
   local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
@@ -8215,12 +8221,12 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[161]
-local finish = lib[167]
+local competitors = lib[162]
+local finish = lib[168]
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
 local may_delete = lib[61]
-local lifecycle, object_for = lib[99], lib[101]
+local lifecycle, object_for = lib[100], lib[102]
 local recall_reply, remember = lib[43], lib[45]
 local function remove_leases(object, had_resource)
   local may_be_replaced = had_resource and not object.parent
@@ -8278,10 +8284,10 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
-local lifecycle, object_for = lib[99], lib[101]
+local lifecycle, object_for = lib[100], lib[102]
 local recall_reply, remember = lib[43], lib[45]
 operation('permit_reset', FREES, function()
   local request_id, detail = unpack(ARGV, 1, 2)
@@ -8307,15 +8313,15 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local MAKES = lib[48]
-local moment_after = lib[110]
+local moment_after = lib[111]
 local id_of, split_id = lib[11], lib[23]
-local pauses = lib[83]
-local object_for = lib[101]
+local pauses = lib[84]
+local object_for = lib[102]
 local recall_request, remember = lib[44], lib[45]
-local slot_pauses = lib[84]
-local slots = lib[85]
+local slot_pauses = lib[85]
+local slots = lib[86]
 local function pause(object, slot_names, ends, who, reason)
   local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. who .. '\n' .. reason -- the format of lib/pauses
   if #slot_names == 0 then
@@ -8352,13 +8358,13 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local keys = lib[51]
-local pauses = lib[83]
-local object_for = lib[101]
+local pauses = lib[84]
+local object_for = lib[102]
 local recall_reply, remember = lib[43], lib[45]
-local slot_pauses = lib[84]
-local slots = lib[85]
+local slot_pauses = lib[85]
+local slots = lib[86]
 local function end_pauses(object, slot_names, who)
   if #slot_names == 0 and object.own_pause then
     pauses.remove(object, who)
@@ -8400,19 +8406,19 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[161]
-local finish, next_moment = lib[167], lib[169]
-local hold_records = lib[118]
+local competitors = lib[162]
+local finish, next_moment = lib[168], lib[170]
+local hold_records = lib[119]
 local record, set = lib[35], lib[37]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[183]
-local pauses = lib[83]
-local in_use, lifecycle, object_for = lib[97], lib[99], lib[101]
-local placeholders = lib[184]
+local lost_leases = lib[184]
+local pauses = lib[84]
+local in_use, lifecycle, object_for = lib[98], lib[100], lib[102]
+local placeholders = lib[185]
 local records = lib[2]
 local is_lost, read_lost, restore = lib[62], lib[63], lib[64]
-local slots = lib[85]
+local slots = lib[86]
 local function restore_hash(object, lost)
   local state = lost.state
   lifecycle.begin_epoch(object)
@@ -8502,9 +8508,9 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[167]
-local object_of_key = lib[103]
-local placeholders = lib[184]
+local finish = lib[168]
+local object_of_key = lib[104]
+local placeholders = lib[185]
 local records = lib[2]
 operation('permit_placehold', GROWS, function()
   local _, lists = records.read(1)
@@ -8516,9 +8522,9 @@ operation('permit_placehold', GROWS, function()
 end)
 end
 do
-local finish = lib[167]
+local finish = lib[168]
 local MENTIONS = lib[49]
-local object_for = lib[101]
+local object_for = lib[102]
 operation('permit_keep', FREES, function()
   local object = object_for(MENTIONS) -- opens the key, but does not create a missing one
   object.used = true
@@ -8528,8 +8534,8 @@ end)
 end
 do
 local lease_key = lib[14]
-local return_lease = lib[104]
-local forget_waiter = lib[124]
+local return_lease = lib[105]
+local forget_waiter = lib[125]
 local recall = lib[42]
 local function token_of_live_lease(object, holder)
   local expiry = call('ZSCORE', object.leases, holder)
@@ -8557,16 +8563,16 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[185] = lease_to_run
-lib[186] = stop_running
+lib[186] = lease_to_run
+lib[187] = stop_running
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local broadcast, record = lib[30], lib[35]
 local USES = lib[50]
 local end_waits = lib[54]
-local lease_to_run, stop_running = lib[185], lib[186]
-local lifecycle, object_for = lib[99], lib[101]
+local lease_to_run, stop_running = lib[186], lib[187]
+local lifecycle, object_for = lib[100], lib[102]
 local recall_reply, remember = lib[43], lib[45]
 local function answer_when_done(object, holder, token)
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
@@ -8615,11 +8621,11 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[167], lib[169]
+local finish, next_moment = lib[168], lib[170]
 local record = lib[35]
 local USES = lib[50]
-local lease_to_run, stop_running = lib[185], lib[186]
-local object_for = lib[101]
+local lease_to_run, stop_running = lib[186], lib[187]
+local object_for = lib[102]
 local recall_reply, remember = lib[43], lib[45]
 local function decide(object, request, holder, token, reason)
   if recall_reply(object, request) then
@@ -8651,11 +8657,11 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[167]
+local finish = lib[168]
 local note_awaited = lib[33]
 local MAKES = lib[48]
 local keep_listener = lib[55]
-local object_for = lib[101]
+local object_for = lib[102]
 local ONLY_CYCLE = 1
 local NEVER = -1
 operation('once_wait', GROWS, function()
@@ -8866,27 +8872,27 @@ local function save_and_announce(object)
     announce(object)
   end
 end
-lib[187] = await_creation
-lib[188] = change
-lib[189] = clear_fields
-lib[190] = is_parent
-lib[191] = ms_since_opening
-lib[192] = ms_until_next_poll
-lib[193] = number
-lib[194] = publish_progress
-lib[195] = publish_state
-lib[196] = read_latch
-lib[197] = register_waiter
-lib[198] = save_and_announce
-lib[199] = start_epoch
-lib[200] = store_name
-lib[201] = stored_reply
-lib[202] = unregister_waiter
+lib[188] = await_creation
+lib[189] = change
+lib[190] = clear_fields
+lib[191] = is_parent
+lib[192] = ms_since_opening
+lib[193] = ms_until_next_poll
+lib[194] = number
+lib[195] = publish_progress
+lib[196] = publish_state
+lib[197] = read_latch
+lib[198] = register_waiter
+lib[199] = save_and_announce
+lib[200] = start_epoch
+lib[201] = store_name
+lib[202] = stored_reply
+lib[203] = unregister_waiter
 end
 do
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
-local change, read_latch, save_and_announce = lib[188], lib[196], lib[198]
+local change, read_latch, save_and_announce = lib[189], lib[197], lib[199]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
 local records = lib[2]
@@ -9039,11 +9045,11 @@ local function reset(kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[203] = define
-lib[204] = import
-lib[205] = latch_kind
-lib[206] = load_latch
-lib[207] = reset
+lib[204] = define
+lib[205] = import
+lib[206] = latch_kind
+lib[207] = load_latch
+lib[208] = reset
 end
 do
 local notes = {}
@@ -9089,10 +9095,10 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[208] = notes
+lib[209] = notes
 end
 do
-local notes = lib[208]
+local notes = lib[209]
 local MOST_REPEATS = 1000 -- of one cycle
 local attempts = {}
 local function encode(participant)
@@ -9171,12 +9177,12 @@ function attempts.restore_repeat(object, counted, listed)
   end
   return participant
 end
-lib[209] = attempts
+lib[210] = attempts
 end
 do
-local attempts = lib[209]
-local number = lib[193]
-local notes = lib[208]
+local attempts = lib[210]
+local number = lib[194]
+local notes = lib[209]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
@@ -9404,11 +9410,11 @@ function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[210] = participants
+lib[211] = participants
 end
 do
-local notes = lib[208]
-local participants = lib[210]
+local notes = lib[209]
+local participants = lib[211]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
@@ -9475,13 +9481,13 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[211] = coming
+lib[212] = coming
 end
 do
 local record = lib[35]
 local MENTIONS = lib[49]
-local change, publish_state, save_and_announce, stored_reply = lib[188], lib[195], lib[198], lib[201]
-local load_latch = lib[206]
+local change, publish_state, save_and_announce, stored_reply = lib[189], lib[196], lib[199], lib[202]
+local load_latch = lib[207]
 local end_waits = lib[54]
 local id_of = lib[11]
 local remember = lib[45]
@@ -9532,14 +9538,14 @@ function failing.run_once(request, use, act)
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[212] = failing
+lib[213] = failing
 end
 do
-local attempts = lib[209]
-local coming = lib[211]
+local attempts = lib[210]
+local coming = lib[212]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local notes = lib[208]
+local notes = lib[209]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
@@ -9590,14 +9596,14 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[213] = named_rows
-lib[214] = repeat_rows
-lib[215] = snapshot
+lib[214] = named_rows
+lib[215] = repeat_rows
+lib[216] = snapshot
 end
 do
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
-local read_latch = lib[196]
+local read_latch = lib[197]
 local drop_listeners = lib[53]
 local may_delete = lib[61]
 local recall_reply, remember = lib[43], lib[45]
@@ -9628,13 +9634,13 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[211]
-local failing = lib[212]
+local coming = lib[212]
+local failing = lib[213]
 local record = lib[35]
 local MAKES, USES = lib[48], lib[50]
-local change, number, publish_progress, save_and_announce = lib[188], lib[193], lib[194], lib[198]
-local notes = lib[208]
-local participants = lib[210]
+local change, number, publish_progress, save_and_announce = lib[189], lib[194], lib[195], lib[199]
+local notes = lib[209]
+local participants = lib[211]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -9804,11 +9810,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[212]
+local failing = lib[213]
 local record = lib[35]
 local USES = lib[50]
-local publish_progress, save_and_announce = lib[194], lib[198]
-local participants = lib[210]
+local publish_progress, save_and_announce = lib[195], lib[199]
+local participants = lib[211]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -9850,9 +9856,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[211]
-local failing = lib[212]
-local change, save_and_announce = lib[188], lib[198]
+local coming = lib[212]
+local failing = lib[213]
+local change, save_and_announce = lib[189], lib[199]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
     call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
@@ -9884,9 +9890,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[212]
+local failing = lib[213]
 local MAKES = lib[48]
-local change = lib[188]
+local change = lib[189]
 operation('latch_fail', GROWS, function()
   local request, reason = unpack(ARGV, 1, 2)
   return failing.run_once(request, MAKES, function(object, kind)
@@ -9906,10 +9912,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[212]
+local failing = lib[213]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields = lib[188], lib[189]
+local change, clear_fields = lib[189], lib[190]
 operation('latch_reopen', GROWS, function()
   local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
   local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
@@ -9932,14 +9938,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[211]
-local failing = lib[212]
+local coming = lib[212]
+local failing = lib[213]
 local record = lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[188], lib[189],
-  lib[190], lib[193], lib[195], lib[199], lib[200]
-local latch_kind = lib[205]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[189], lib[190],
+  lib[191], lib[194], lib[196], lib[200], lib[201]
+local latch_kind = lib[206]
 local end_waits, listening = lib[54], lib[57]
-local notes = lib[208]
+local notes = lib[209]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -10124,36 +10130,36 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[216] = BARRIER
-lib[217] = add_arrival
-lib[218] = arrival_count
-lib[219] = deadline
-lib[220] = fail_if_overdue
-lib[221] = is_cyclic
-lib[222] = open_if_complete
-lib[223] = progress
-lib[224] = resume_deadline
-lib[225] = set_deadline
-lib[226] = target
+lib[217] = BARRIER
+lib[218] = add_arrival
+lib[219] = arrival_count
+lib[220] = deadline
+lib[221] = fail_if_overdue
+lib[222] = is_cyclic
+lib[223] = open_if_complete
+lib[224] = progress
+lib[225] = resume_deadline
+lib[226] = set_deadline
+lib[227] = target
 end
 do
-local BARRIER = lib[216]
-local define = lib[203]
+local BARRIER = lib[217]
+local define = lib[204]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local attempts = lib[209]
+local attempts = lib[210]
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[216], lib[217], lib[218], lib[219], lib[220], lib[222], lib[223], lib[226]
-local coming = lib[211]
+  lib[217], lib[218], lib[219], lib[220], lib[221], lib[223], lib[224], lib[227]
+local coming = lib[212]
 local MAKES = lib[48]
-local change, number, publish_progress, save_and_announce, stored_reply = lib[188], lib[193], lib[194],
-  lib[198], lib[201]
-local load_latch = lib[206]
-local notes = lib[208]
-local participants = lib[210]
+local change, number, publish_progress, save_and_announce, stored_reply = lib[189], lib[194], lib[195],
+  lib[199], lib[202]
+local load_latch = lib[207]
+local notes = lib[209]
+local participants = lib[211]
 local remember = lib[45]
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
@@ -10227,15 +10233,15 @@ operation('barrier_arrive', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[216],
-  lib[217], lib[219], lib[220], lib[221], lib[222], lib[223]
-local resume_deadline = lib[224]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[217],
+  lib[218], lib[220], lib[221], lib[222], lib[223], lib[224]
+local resume_deadline = lib[225]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[187], lib[191], lib[192], lib[193], lib[194], lib[197]
-local save_and_announce, unregister_waiter = lib[198], lib[202]
-local load_latch = lib[206]
-local participants = lib[210]
+  lib[188], lib[192], lib[193], lib[194], lib[195], lib[198]
+local save_and_announce, unregister_waiter = lib[199], lib[203]
+local load_latch = lib[207]
+local participants = lib[211]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -10303,14 +10309,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[216],
-  lib[218], lib[219], lib[220], lib[221], lib[223], lib[225], lib[226]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[217],
+  lib[219], lib[220], lib[221], lib[222], lib[224], lib[226], lib[227]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields, publish_progress, save_and_announce = lib[188], lib[189], lib[194], lib[198]
-local load_latch = lib[206]
-local notes = lib[208]
-local participants = lib[210]
+local change, clear_fields, publish_progress, save_and_announce = lib[189], lib[190], lib[195], lib[199]
+local load_latch = lib[207]
+local notes = lib[209]
+local participants = lib[211]
 local memory_key, remember = lib[40], lib[45]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
@@ -10359,10 +10365,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[216], lib[218], lib[220]
-local save_and_announce = lib[198]
-local load_latch = lib[206]
-local named_rows, repeat_rows, snapshot = lib[213], lib[214], lib[215]
+local BARRIER, arrival_count, fail_if_overdue = lib[217], lib[219], lib[221]
+local save_and_announce = lib[199]
+local load_latch = lib[207]
+local named_rows, repeat_rows, snapshot = lib[214], lib[215], lib[216]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10380,18 +10386,18 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[216]
-local reset = lib[207]
+local BARRIER = lib[217]
+local reset = lib[208]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local attempts = lib[209]
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[216], lib[218], lib[221], lib[225]
-local change, clear_fields, number, store_name = lib[188], lib[189], lib[193], lib[200]
-local import = lib[204]
-local notes = lib[208]
+local attempts = lib[210]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[217], lib[219], lib[222], lib[226]
+local change, clear_fields, number, store_name = lib[189], lib[190], lib[194], lib[201]
+local import = lib[205]
+local notes = lib[209]
 local recall = lib[42]
 local function was_withdrawn(object, arrival)
   local pod_uid = object.state.phase ~= 'Open' and recall(object, 'withdrawn/' .. arrival.id)
@@ -10441,15 +10447,15 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[211]
-local failing = lib[212]
+local coming = lib[212]
+local failing = lib[213]
 local record = lib[35]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
-  lib[188], lib[189], lib[193], lib[194], lib[195], lib[198], lib[199]
-local stored_reply = lib[201]
-local latch_kind, load_latch = lib[205], lib[206]
+  lib[189], lib[190], lib[194], lib[195], lib[196], lib[199], lib[200]
+local stored_reply = lib[202]
+local latch_kind, load_latch = lib[206], lib[207]
 local end_waits = lib[54]
-local participants = lib[210]
+local participants = lib[211]
 local FIELDS = lib[1]
 local remember = lib[45]
 local function deadline()
@@ -10541,17 +10547,17 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[227] = WAITGROUP
-lib[228] = begin_round
-lib[229] = change_counter
-lib[230] = count_repeat
-lib[231] = counter
-lib[232] = end_round
-lib[233] = progress
+lib[228] = WAITGROUP
+lib[229] = begin_round
+lib[230] = change_counter
+lib[231] = count_repeat
+lib[232] = counter
+lib[233] = end_round
+lib[234] = progress
 end
 do
-local WAITGROUP = lib[227]
-local define = lib[203]
+local WAITGROUP = lib[228]
+local define = lib[204]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -10559,9 +10565,9 @@ end
 do
 local record = lib[35]
 local MAKES = lib[48]
-local change, number, store_name = lib[188], lib[193], lib[200]
-local notes = lib[208]
-local begin_round, change_counter, count_repeat, counter = lib[228], lib[229], lib[230], lib[231]
+local change, number, store_name = lib[189], lib[194], lib[201]
+local notes = lib[209]
+local begin_round, change_counter, count_repeat, counter = lib[229], lib[230], lib[231], lib[232]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10598,14 +10604,14 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local attempts = lib[209]
-local coming = lib[211]
+local attempts = lib[210]
+local coming = lib[212]
 local record = lib[35]
 local USES = lib[50]
-local change, number, store_name = lib[188], lib[193], lib[200]
-local notes = lib[208]
-local participants = lib[210]
-local change_counter, count_repeat, counter, end_round = lib[229], lib[230], lib[231], lib[232]
+local change, number, store_name = lib[189], lib[194], lib[201]
+local notes = lib[209]
+local participants = lib[211]
+local change_counter, count_repeat, counter, end_round = lib[230], lib[231], lib[232], lib[233]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -10684,10 +10690,10 @@ end
 do
 local MAKES = lib[48]
 local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
-  lib[187], lib[191], lib[193], lib[194], lib[197], lib[198]
-local unregister_waiter = lib[202]
-local load_latch = lib[206]
-local WAITGROUP, progress = lib[227], lib[233]
+  lib[188], lib[192], lib[194], lib[195], lib[198], lib[199]
+local unregister_waiter = lib[203]
+local load_latch = lib[207]
+local WAITGROUP, progress = lib[228], lib[234]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -10728,9 +10734,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local load_latch = lib[206]
-local named_rows, repeat_rows, snapshot = lib[213], lib[214], lib[215]
-local WAITGROUP, counter = lib[227], lib[231]
+local load_latch = lib[207]
+local named_rows, repeat_rows, snapshot = lib[214], lib[215], lib[216]
+local WAITGROUP, counter = lib[228], lib[232]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10750,17 +10756,17 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[207]
-local WAITGROUP = lib[227]
+local reset = lib[208]
+local WAITGROUP = lib[228]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local attempts = lib[209]
-local change, number, store_name = lib[188], lib[193], lib[200]
-local import = lib[204]
-local WAITGROUP, counter = lib[227], lib[231]
+local attempts = lib[210]
+local change, number, store_name = lib[189], lib[194], lib[201]
+local import = lib[205]
+local WAITGROUP, counter = lib[228], lib[232]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -10791,9 +10797,9 @@ end)
 end
 do
 local broadcast, record = lib[30], lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[188], lib[189], lib[190],
-  lib[193], lib[195], lib[199]
-local latch_kind = lib[205]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[189], lib[190], lib[191],
+  lib[194], lib[196], lib[200]
+local latch_kind = lib[206]
 local end_waits = lib[54]
 local evaluated_key = lib[22]
 local INHERITED = lib[58]
@@ -10969,28 +10975,28 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[234] = GATE
-lib[235] = change_cluster
-lib[236] = deadline
-lib[237] = fail_if_overdue
-lib[238] = request_evaluation
-lib[239] = set_deadline
-lib[240] = store_verdict
-lib[241] = update_phase
+lib[235] = GATE
+lib[236] = change_cluster
+lib[237] = deadline
+lib[238] = fail_if_overdue
+lib[239] = request_evaluation
+lib[240] = set_deadline
+lib[241] = store_verdict
+lib[242] = update_phase
 end
 do
-local GATE = lib[234]
-local define = lib[203]
+local GATE = lib[235]
+local define = lib[204]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[234], lib[236], lib[237], lib[240]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[235], lib[237], lib[238], lib[241]
 local set = lib[37]
 local USES = lib[50]
-local change, number, publish_progress, save_and_announce = lib[188], lib[193], lib[194], lib[198]
-local load_latch = lib[206]
+local change, number, publish_progress, save_and_announce = lib[189], lib[194], lib[195], lib[199]
+local load_latch = lib[207]
 local evaluated_key = lib[22]
 local EVALUATED_TTL = 5000 -- ms
 local function store_evaluation(object, verdict, fields)
@@ -11034,10 +11040,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[234]
+local GATE = lib[235]
 local announce, set = lib[28], lib[37]
-local save_and_announce = lib[198]
-local load_latch = lib[206]
+local save_and_announce = lib[199]
+local load_latch = lib[207]
 operation('gate_recheck', GROWS, function()
   local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
   local object = load_latch(GATE)
@@ -11054,10 +11060,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[234], lib[236], lib[237], lib[241]
+local GATE, deadline, fail_if_overdue, update_phase = lib[235], lib[237], lib[238], lib[242]
 local MAKES = lib[48]
-local change, save_and_announce, stored_reply = lib[188], lib[198], lib[201]
-local load_latch = lib[206]
+local change, save_and_announce, stored_reply = lib[189], lib[199], lib[202]
+local load_latch = lib[207]
 local remember = lib[45]
 operation('gate_override', GROWS, function()
   local request, override = unpack(ARGV, 1, 2)
@@ -11086,12 +11092,12 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[234], lib[236], lib[237], lib[238]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[235], lib[237], lib[238], lib[239]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[187], lib[191], lib[192], lib[193], lib[194], lib[197]
-local save_and_announce, unregister_waiter = lib[198], lib[202]
-local load_latch = lib[206]
+  lib[188], lib[192], lib[193], lib[194], lib[195], lib[198]
+local save_and_announce, unregister_waiter = lib[199], lib[203]
+local load_latch = lib[207]
 local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
 local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
 local function keep_waiting(object, request)
@@ -11143,10 +11149,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[234], lib[237]
-local save_and_announce = lib[198]
-local load_latch = lib[206]
-local snapshot = lib[215]
+local GATE, fail_if_overdue = lib[235], lib[238]
+local save_and_announce = lib[199]
+local load_latch = lib[207]
+local snapshot = lib[216]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -11159,15 +11165,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[234]
-local reset = lib[207]
+local GATE = lib[235]
+local reset = lib[208]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[234], lib[239]
-local import = lib[204]
+local GATE, set_deadline = lib[235], lib[240]
+local import = lib[205]
 local function revive(object)
   set_deadline(object)
   return ''
@@ -11177,10 +11183,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[234], lib[235], lib[236]
+local GATE, change_cluster, deadline = lib[235], lib[236], lib[237]
 local keys = lib[51]
-local is_parent, save_and_announce = lib[190], lib[198]
-local load_latch = lib[206]
+local is_parent, save_and_announce = lib[191], lib[199]
+local load_latch = lib[207]
 operation('gate_inherit', FREES, function()
   local object = load_latch(GATE)
   if not object.epoch then
@@ -11260,22 +11266,22 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[216]
-local GATE = lib[234]
+local BARRIER = lib[217]
+local GATE = lib[235]
 local id_of = lib[11]
-local WAITGROUP = lib[227]
+local WAITGROUP = lib[228]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[242] = kind_of_latch
+lib[243] = kind_of_latch
 end
 do
 local announce = lib[28]
 local MENTIONS = lib[49]
-local read_latch, save_and_announce, unregister_waiter = lib[196], lib[198], lib[202]
-local kind_of_latch = lib[242]
-local load_latch = lib[206]
+local read_latch, save_and_announce, unregister_waiter = lib[197], lib[199], lib[203]
+local kind_of_latch = lib[243]
+local load_latch = lib[207]
 local function leave_once(request)
   local object = read_latch()
   unregister_waiter(object, request)
@@ -11298,9 +11304,9 @@ end)
 end
 do
 local MENTIONS = lib[49]
-local save_and_announce = lib[198]
-local kind_of_latch = lib[242]
-local load_latch = lib[206]
+local save_and_announce = lib[199]
+local kind_of_latch = lib[243]
+local load_latch = lib[207]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true

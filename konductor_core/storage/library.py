@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_6ee25dea18"
+NAME: Final = "konductor_b1eabf31ac"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -26,6 +26,8 @@ _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9
 _TERMINATION_LOG: Final = r"/pods/[0-9a-f-]{36}/containers/([-a-z0-9]+)/([0-9a-f]+) /dev/termination-log "
 """Matches the mount of a file that the kubelet makes anew for each start of a container."""
 _KUBELET_FILES: Final = {"/etc/hosts", "/dev/termination-log"}
+_PLACE_OF_PROCESS: Final = "//process/"
+"""The beginning of an `Owner.place` that names a process. Lua takes any text that begins with a slash for no pod."""
 
 
 def new_request_id() -> str:
@@ -123,16 +125,33 @@ class Owner(NamedTuple):
     ends."""
     installation: str = ""
     """The ID of the installation whose webhook has admitted the pod."""
+    process: str = ""
+    """Outside pods and `koncli exec`: the process that asks, as `<host>/<pid>-<start>-<machine>`."""
 
     @property
     def place(self) -> str:
-        """What Redis records as the lease's pod: the pod's name, or a slash and the holder in `within`."""
-        return self.pod or (f"/{self.within}" if self.within else "")
+        """What Redis records as the lease's pod: the pod's name, else `/<within>`, else `//process/<process>`."""
+        if self.pod:
+            return self.pod
+        if self.within:
+            return f"/{self.within}"
+        return self.process and _PLACE_OF_PROCESS + self.process
 
 
-def split_place(place: str) -> tuple[str, str]:
-    """Return the pod and the outer holder in a recorded `Owner.place`. At least one of them is empty."""
-    return ("", place[1:]) if place.startswith("/") else (place, "")
+def split_place(place: str) -> Owner:
+    """Return an owner with only the `pod`, `within` or `process` that a recorded `Owner.place` names."""
+    if place.startswith(_PLACE_OF_PROCESS):
+        return Owner(process=place.removeprefix(_PLACE_OF_PROCESS))
+    if place.startswith("/"):
+        return Owner(within=place.removeprefix("/"))
+    return Owner(place)
+
+
+def describe_process(name: str) -> str:
+    """Return `process 4711 of laptop` for the name in `Owner.process`."""
+    host, _, its_process = name.rpartition("/")
+    pid, _, _ = its_process.partition("-")
+    return f"process {pid} of {host}"
 
 
 def owner(env: Mapping[str, str]) -> Owner:

@@ -87,7 +87,8 @@ end
 --   priority       A number from -1000 to 1000. A higher priority goes first.
 --   ttl            The length of the leases in ms, or 0 for no end. Both -1 and -2 stand for the object's own TTL, but
 --                  -1 is refused if that TTL has no end.
---   pod            The name of the pod. Outside pods it is '', or '/<holder>' within a `koncli exec` of that holder.
+--   pod            The name of the pod. Outside pods it is '/<holder>' within a `koncli exec` of that holder,
+--                  '//process/<name>' for a Python process that has named no holder, or else ''.
 --   uid            The uid of the pod, or ''.
 --   node           The name of the pod's node, or ''.
 --   client         The text that tells members in one pod or on one host apart, or ''.

@@ -16,6 +16,7 @@
 
 --@import guests: pod_fields
 --@import journal: record, set
+--@import member_lists: is_pod
 --@import names: guest_of, lease_key
 --@import permits: entry_of, expect_end
 --@import shares: shares
@@ -157,7 +158,7 @@ end
 -- and for how long the request has waited.
 local function grant_fields(request)
   local fields = {}
-  if request.pod ~= '' and request.pod ~= request.holder then
+  if is_pod(request.pod) and request.pod ~= request.holder then
     fields[#fields + 1], fields[#fields + 2] = 'pod', request.pod
   end
   if request.since then

@@ -2,7 +2,7 @@
 -- holder. This file keeps no Redis key of its own. Each member is a field `member <name>` of that lease's or request's
 -- hash, so that it ends with the hash, whichever release of Konductor ends that.
 
---@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, read_whole
+--@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, is_pod, member_name, read_members, read_whole
 
 local MEMBER = 'member ' -- the beginning of such a field
 local MEMBERS_LIMIT = 1000
@@ -10,10 +10,15 @@ local OTHER_FIELDS = 50 -- the most fields of a lease or request that are no mem
 local FIELDS_PER_STEP = 20
 local SLASH = 47 -- the byte of '/'
 
--- Returns the name of a member: '<uid> <node> <client> <pod>', where any part may be empty. Outside pods, `pod` may be
--- '/<holder>', which names the holder of the `koncli exec` that runs the process. That is no part of the name.
+-- True if the field `pod` of a request or lease names a pod. Outside pods it is missing, empty or begins with a slash.
+local function is_pod(pod)
+  return pod and pod ~= '' and string.byte(pod) ~= SLASH
+end
+
+-- Returns the name of a member: '<uid> <node> <client> <pod>', where any part may be empty. Outside pods, `pod` may
+-- name the process, or the `koncli exec` that runs it. That is no part of the name.
 local function member_name(pod, uid, node, client)
-  if not pod or string.byte(pod) == SLASH then
+  if not is_pod(pod) then
     pod = ''
   end
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod

@@ -13,7 +13,7 @@
 -- A *parked* request is one that the controller makes for a pod that is not scheduled yet.
 
 --@import journal: HISTORY_LENGTH, announce_at
---@import member_lists: member_name
+--@import member_lists: is_pod, member_name
 --@import plain: plain
 --@import pod_notes: note_pod
 --@export acquire_shortcut, release_shortcut
@@ -109,10 +109,11 @@ local function token_after(last_token)
   return text(last_token + 1)
 end
 
--- Adds the pod and the client to the hash of a lease, as far as the request names them. False if it names neither.
-local function note_member(lease_hash, pod, uid, node, client)
-  if pod == '' and uid == '' and node == '' and client == '' then
-    return false
+-- Returns further names and values for the hash of a lease: its pod and its client, as far as the request names them.
+local function member_fields(pod, uid, node, client)
+  local has_only_pod = pod ~= '' and uid == '' and node == '' and client == ''
+  if has_only_pod then -- as for a program outside pods, whose acquire a table would slow down
+    return 'pod', pod
   end
   local fields = {}
   for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
@@ -120,8 +121,7 @@ local function note_member(lease_hash, pod, uid, node, client)
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
   end
-  call('HSET', lease_hash, unpack(fields))
-  return true
+  return unpack(fields)
 end
 
 -- Appends an event to the history of an object. `...` are further fields and their values.
@@ -132,7 +132,7 @@ end
 
 -- Appends a grant to the history. The event names the pod only if the holder has another name.
 local function record_grant(meta, holder, token, ends, pod)
-  if pod == '' or pod == holder then
+  if not is_pod(pod) or pod == holder then
     add_event(meta, 'granted', holder, token, '1', ends)
   else
     add_event(meta, 'granted', holder, token, '1', ends, 'pod', pod)
@@ -184,11 +184,9 @@ local function acquire_shortcut(meta, args)
     return nil
   end
   local lease_hash, token = meta .. ':lease:' .. holder, token_after(last_token)
-  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id)
-  local has_member = note_member(lease_hash, pod, uid, node, client)
-  if has_member then
-    note_pod(prefix, uid, installation) -- records which installation of Konductor has marked the pod
-  end
+  call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id,
+    member_fields(pod, uid, node, client))
+  note_pod(prefix, uid, installation) -- records which installation of Konductor has marked the pod
   call('PEXPIREAT', lease_hash, ends)
   record_grant(meta, holder, token, ends, pod)
   local ends_during_calm = NOW + ttl < calm_until

@@ -95,7 +95,8 @@ def _with_leases(
     token_to_stop = ""  # of the lease that a mutex's newest request has superseded
     longest_ttl_ms = spec.ttl_ms
     for lease, holder in zip(state.lists["holders"], status.get("holders") or [], strict=True):
-        lease["pod"] = Owner(holder.get("pod", ""), within=holder.get("within", "")).place
+        owner = Owner(holder.get("pod", ""), within=holder.get("within", ""), process=holder.get("process", ""))
+        lease["pod"] = owner.place
         lease["members"] = "\n".join(_stored_member(member) for member in holder.get("members") or [])
         lease.setdefault("ttl", spec.ttl_ms)
         longest_ttl_ms = max(longest_ttl_ms, int(lease["ttl"]))

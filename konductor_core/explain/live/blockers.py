@@ -245,7 +245,8 @@ class Blockers:
         steps = []
         for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):  # each is blocked by the next
             held = self.graphs[wait.ref.namespace].held.get(wait.ref)
-            steps.append(Step(wait, blocker.root, "holds" if held else "missing", wait.ref, held[0] if held else None))
+            name = blocker.actor if blocker.process else blocker.root
+            steps.append(Step(wait, name, "holds" if held else "missing", wait.ref, held[0] if held else None))
         return self._deadlock_root(Deadlock(tuple(steps), certain=False, inside=True))
 
     # --------------------------------------------------------------- what a node needs

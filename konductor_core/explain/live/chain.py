@@ -254,7 +254,7 @@ class Chain:
         leases = sorted(leases, key=lambda held: not self._graph.waits_of(held.holder))
         for held in leases[:HOLDERS_SHOWN]:
             self._lease(held, depth)
-            self._follow(held.holder, depth + 1)
+            self._follow(held.actor if held.lease.process else held.holder, depth + 1)
         if total > HOLDERS_SHOWN:
             more = total - HOLDERS_SHOWN
             self._add(depth, "note", f"{more} more {'holds' if more == 1 else 'hold'} {ref.id}", object=ref.id)

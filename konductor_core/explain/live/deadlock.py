@@ -10,7 +10,7 @@ both proceed. A search for cycles would report both cases.
 
 A deadlock of leases and places in queues is *certain*. It is only *likely* if it rests on one of these assumptions:
 
-- A pod is one program, and so are the pods that share a lease.
+- A pod is one program, and so are the pods that share a lease, and the threads of a process outside pods.
 - A waiter is the arrival that a barrier misses, or the wait group's member of the same name.
 - A *hold*, which is a lock that a pipeline keeps until a barrier opens, counts as a waiter at that barrier.
 - Nothing but the waiting pods could free a ResourceQuota or a node.
@@ -100,6 +100,10 @@ class Deadlock:
     inside: bool
     """True if the actor asked about is part of the cycle, and comes first; else it waits behind the cycle."""
 
+    def waiter(self, step: Step) -> str:
+        """Return the name of a step's waiter. A process stands for its request, whose own name no other step has."""
+        return step.wait.actor if step.wait.process and not self.certain else step.wait.root
+
 
 def find_deadlock(graph: WaitGraph, asked: Iterable[Wait]) -> Deadlock | None:
     """Return a deadlock that one of these waits is part of or stands behind. A certain one is preferred."""
@@ -167,7 +171,8 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
 class Reduction:
     """Reduces a wait graph when it is created. `deadlocked` and `cycle` then give the result.
 
-    With `certain`, the actors are holders. Otherwise they are pods, and the assumptions of a likely deadlock apply.
+    With `certain`, the actors are holders. Otherwise they are pods and processes, and the assumptions of a likely
+    deadlock apply.
     """
 
     def __init__(self, graph: WaitGraph, *, certain: bool) -> None:

@@ -113,7 +113,6 @@ class Explanation:
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli explain`."""
         certain = {} if self.deadlock is None else {"certain": self.deadlock.certain}
-        steps = () if self.deadlock is None else self.deadlock.steps
         return {
             "subject": self.subject,
             "namespace": self.namespace,
@@ -124,21 +123,26 @@ class Explanation:
             "causes": [cause.to_dict() for cause in self.causes],
             **({"omittedCauses": self.omitted_causes} if self.omitted_causes else {}),
             "chain": [link.to_dict() for link in self.chain],
-            "cycle": [
-                {
-                    "holder": step.wait.root,
-                    "waitsFor": step.wait.ref.id,
-                    "blockedBy": step.blocker,
-                    "at": step.ref.id,
-                    "how": step.how,
-                }
-                for step in steps
-            ],
+            "cycle": [] if self.deadlock is None else _cycle(self.deadlock),
             "remedies": [remedy.to_dict() for remedy in self.remedies],
             **({"usage": [_usage(status) for status in self.usage]} if self.usage else {}),
             "unread": self.unread,
             "observedAt": rfc3339(self.now_ms),
         }
+
+
+def _cycle(deadlock: Deadlock) -> list[dict[str, str]]:
+    """Return the JSON of a deadlock's steps."""
+    return [
+        {
+            "holder": deadlock.waiter(step),
+            "waitsFor": step.wait.ref.id,
+            "blockedBy": step.blocker,
+            "at": step.ref.id,
+            "how": step.how,
+        }
+        for step in deadlock.steps
+    ]
 
 
 def _usage(status: PermitStatus) -> dict[str, Any]:

@@ -101,6 +101,8 @@ class WaitGraph:
         self.caps: dict[ObjectRef, Cap] = {}
         self.holds: list[Hold] = []
         """The records of holds, one for each hold and lock. A record may outlast the hold's lease."""
+        locks = [status for status in self.statuses.values() if isinstance(status, PermitStatus)]
+        self._holding_processes = {lease.process for status in locks for lease in status.holders}
         for ref, status in self.statuses.items():
             self._add_status(ref, status)
         self._add_awaited(snapshot.notes)
@@ -110,14 +112,7 @@ class WaitGraph:
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
         self._by_pod: dict[str, list[Wait]] = defaultdict(list)
         self._held_by: dict[str, list[Held]] = defaultdict(list)
-        for wait in self.waits():
-            for name in {wait.holder, wait.root}:
-                self._by_name[name].append(wait)
-            self._by_request[wait.request].append(wait)
-            self._by_pod[wait.actor].append(wait)
-        for held in self.leases():
-            for name in {held.holder, held.root}:
-                self._held_by[name].append(held)
+        self._index()
         self.origins = self._origins(snapshot)
         self.jobs = {pod: origin.name for pod, origin in snapshot.origins.items() if origin.kind == "Job"}
         """The Jobs that the controller has recorded for pods. Unlike `origins`, it has no guesses."""
@@ -302,6 +297,16 @@ class WaitGraph:
                 records.append(hold)
         return records
 
+    def _index(self) -> None:
+        for wait in self.waits():
+            for name in {wait.holder, wait.actor if wait.process else wait.root}:
+                self._by_name[name].append(wait)
+            self._by_request[wait.request].append(wait)
+            self._by_pod[wait.actor].append(wait)
+        for held in self.leases():
+            for name in {held.holder, held.root}:
+                self._held_by[name].append(held)
+
     def _add_status(self, ref: ObjectRef, status: Status) -> None:
         """Record the leases, waits and cap that one object's status lists."""
         if isinstance(status, PermitStatus):
@@ -320,15 +325,30 @@ class WaitGraph:
     def _add_waiters(self, ref: ObjectRef, waiters: Iterable[Waiter]) -> None:
         for waiter in waiters:
             wait = Wait(
-                ref, waiter.holder, waiter.pod, waiter.since_ms, waiter.request, waiter, waiter.within, waiter.namespace
+                ref,
+                waiter.holder,
+                waiter.pod,
+                waiter.since_ms,
+                waiter.request,
+                place=waiter,
+                within=waiter.within,
+                namespace=waiter.namespace,
+                process=waiter.process,
             )
             self.queues.setdefault(ref, []).append(wait)
 
     def _add_listeners(self, ref: ObjectRef, listeners: Iterable[Listener]) -> None:
         for listener in listeners:
-            guest = guest_of(listener.holder, ref.namespace)
             wait = Wait(
-                ref, listener.holder, listener.pod, listener.since_ms, listener.request, None, listener.within, guest
+                ref,
+                listener.holder,
+                listener.pod,
+                listener.since_ms,
+                listener.request,
+                within=listener.within,
+                namespace=guest_of(listener.holder, ref.namespace),
+                # Threads that wait under their own arrival IDs stay separate actors, unless their process has a lock.
+                process=listener.process if listener.process in self._holding_processes else "",
             )
             self.listeners.setdefault(ref, []).append(wait)
 

@@ -30,6 +30,7 @@ from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
+from konductor_core.values.process import describe_process
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
@@ -255,6 +256,8 @@ def holding(graph: WaitGraph, held: Held) -> str:
     # The holder `load-x7k9q/3f2a` already shows its pod, `held.actor`. For a holder such as `nightly`, add the pod.
     needs_pod_name = lease.pod and not held.holder.startswith(held.actor)
     where = f" (pod {lease.pod}{of_guest(lease)})" if needs_pod_name else ""
+    if lease.process:
+        where = f" ({describe_process(lease.process)})"
     if held.pods:
         noun = "pods" if len(held.pods) > 1 else "pod"
         where = f" ({noun} {named(held.pods)})"
@@ -621,17 +624,18 @@ def deadlocked(deadlock: Deadlock, subject: str = "") -> str:
     """
     word = "deadlock" if deadlock.certain else "likely a deadlock"
     behind = "" if deadlock.inside else f"{subject} waits behind others: "
-    return f"{word}: {behind}{'; '.join(_deadlock_step(step) for step in deadlock.steps)}"
+    steps = "; ".join(_deadlock_step(deadlock.waiter(step), step) for step in deadlock.steps)
+    return f"{word}: {behind}{steps}"
 
 
-def _deadlock_step(step: Step) -> str:
+def _deadlock_step(waiter: str, step: Step) -> str:
     """Describe one wait of a deadlock, and who blocks it: `a waits for mutex/y, which b holds`.
 
     `step.wait.ref` is the object that is waited for, and `step.ref` the one at which the wait is blocked. They differ
     if the first is a gate, and the second is in its conditions:
     `a waits for gate/g, which needs mutex/y, which b holds`.
     """
-    head = f"{step.wait.root} waits for {step.wait.ref.id}"
+    head = f"{waiter} waits for {step.wait.ref.id}"
     if step.shortage:
         why = without_room(step.shortage)
         return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"

@@ -50,8 +50,8 @@ class Held:
 
     @property
     def actor(self) -> str:
-        """The pod that holds the lease, if known, else the holder. A pod counts as one program."""
-        return qualified(self.lease.namespace, self.lease.pod) or self.root
+        """The pod or process that holds the lease, if known, else the holder. Each counts as one program."""
+        return qualified(self.lease.namespace, self.lease.pod or self.lease.process) or self.root
 
     @property
     def pods(self) -> list[str]:
@@ -107,6 +107,8 @@ class Wait:
     """The namespace of a guest; empty for the object's own."""
     condition: Unmet | None = None
     """Set if the pod waits because of `wait-for`. The object may then be of any kind."""
+    process: str = ""
+    """Outside pods, the Python process that waits, if it is known."""
 
     @property
     def root(self) -> str:
@@ -115,8 +117,8 @@ class Wait:
 
     @property
     def actor(self) -> str:
-        """The pod that waits, if known, else the holder."""
-        return qualified(self.namespace, self.pod) or self.root
+        """The pod or process that waits, if known, else the holder."""
+        return qualified(self.namespace, self.pod or self.process) or self.root
 
 
 def qualified(guest: str, name: str) -> str:

@@ -128,7 +128,8 @@ class LeaseHistory:
         namespace = self.ref.namespace
         home = guest_of(lease.holder, namespace) or namespace
         pods = [lease.holder] if lease.holder in self.origins else []
-        for pod, _ in map(split_place, lease.pods):
+        for place in lease.pods:
+            pod = split_place(place).pod
             if pod:
                 pods.append(holder_in(namespace, home, pod))
         known = [self.origins[pod] for pod in pods if pod in self.origins]

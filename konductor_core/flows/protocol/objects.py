@@ -238,7 +238,7 @@ def _event(entry_id: str, fields: dict[str, str]) -> Event:
         key=unescaped(fields["key"]) if fields.get("key") else None,
         detail=fields.get("detail") or None,
         slots=tuple(fields.get("slots", "").split()),
-        pod=split_place(fields.get("pod", ""))[0] or None,
+        pod=split_place(fields.get("pod", "")).pod or None,
         waited_ms=int(fields["waited"]) if fields.get("waited") else None,
         limit=int(fields["limit"]) if fields.get("limit") else None,
         result=fields.get("result") or None,

@@ -131,8 +131,8 @@ def listeners_of(rows: Iterable[dict[str, Any]]) -> tuple[Listener, ...]:
         since, _, rest = row["who"].partition(" ")
         pod, _, holder = rest.partition(" ")
         if holder:
-            pod, within = split_place("" if pod == NO_POD else pod)
-            listeners.append(decoder(Listener)(row, holder=holder, pod=pod, within=within, since_ms=int(since)))
+            place = _place_fields("" if pod == NO_POD else pod)
+            listeners.append(decoder(Listener)(row, holder=holder, since_ms=int(since), **place))
     return tuple(sorted(listeners, key=lambda listener: (listener.since_ms, listener.holder, listener.request)))
 
 
@@ -193,11 +193,16 @@ def _members(names: str) -> tuple[LeaseMember, ...]:
     return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name)
 
 
+def _place_fields(place: str) -> dict[str, str]:
+    """Return the fields that say where a holder or waiter runs, from what Redis has recorded as its pod."""
+    owner = split_place(place)
+    return {"pod": owner.pod, "within": owner.within, "process": owner.process}
+
+
 def _client_fields(resource: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
     """Return the derived fields that a `Holder` and a `Waiter` have in common."""
-    pod, within = split_place(row["pod"])
     mode = mode_of(int(row["permits"])) if resource.kind == Kind.RWMUTEX else ""
-    return {"pod": pod, "within": within, "mode": mode, "namespace": guest_of(row["holder"], resource.namespace)}
+    return {**_place_fields(row["pod"]), "mode": mode, "namespace": guest_of(row["holder"], resource.namespace)}
 
 
 def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str, max_hold_ms: int) -> Holder:

@@ -12,6 +12,7 @@ from konductor_core.controller.objects.recovered_state import recover
 from konductor_core.controller.objects.restore import INTERVAL
 from konductor_core.flows.acquisition.leases import RETRY
 from konductor_core.models import BarrierSpec, SemaphoreSpec
+from konductor_core.settings import callers
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.stage import Stage, eventually, wipe
@@ -52,6 +53,21 @@ async def test_holders_keep_their_leases_and_waiters_stay_behind_them(any_server
         await asyncio.gather(waiting, return_exceptions=True)
         assert [await lease.release() for lease in (*leases, forever)] == ["released"] * 3
         await stage.shown("s", S, inUse=0)
+
+
+async def test_a_restored_lease_names_the_process_that_has_asked(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage, stage.controller():
+        await stage.api.apply(S, "s", {"permits": 1})
+        await stage.shown("s", S, available=1)
+        semaphore = stage.konductor.semaphore("s")
+        async with AsyncKonductor(any_server.url, namespace=stage.konductor.namespace) as without_holder:
+            await without_holder.semaphore("s").acquire(ttl="1h")
+        await stage.shown("s", S, inUse=1)
+        before = await held(stage)
+        wipe(any_server)
+        await eventually(lambda: same(stage, before), "the lease is restored")
+        (lease,) = (await semaphore.status()).holders
+        assert lease.process.endswith(f"/{callers.this()}")
 
 
 def test_lost_data_is_looked_for_often_enough_to_keep_leases_of_five_seconds():

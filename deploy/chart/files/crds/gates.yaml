@@ -431,6 +431,9 @@ spec:
                     within:
                       description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
+                    process:
+                      description: Outside pods, the Python process that has asked.
+                      type: string
                     since:
                       description: The start time.
                       type: string

@@ -17,6 +17,7 @@ from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import join_key
+from konductor_core.values.process import describe_process
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -84,7 +85,8 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:MAX_PODS_IN_COMMAND]))
         yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{replacement}")
     else:
-        yield Remedy(f"{when}stop {held.holder}, which releases {held.ref.id}")
+        program = describe_process(held.lease.process) if held.lease.process else held.holder
+        yield Remedy(f"{when}stop {program}, which releases {held.ref.id}")
     if graph.awaits_readiness(held) and not held.lease.due_ms:
         yield Remedy(
             f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way",

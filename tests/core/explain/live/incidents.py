@@ -117,6 +117,24 @@ INCIDENTS = {
         f"deadlock: other waits for mutex/a, which {EXTRACT} holds; {EXTRACT} waits for mutex/b, which other holds",
         f"kubectl -n etl delete pod {EXTRACT}",
     ),
+    "deadlock of programs outside pods": (
+        night(
+            EXTRACTED,
+            permits(
+                Kind.MUTEX,
+                "a",
+                (lease("vm/1a", process="vm/7-1-f"),),
+                (waiter("vm/2a", process="vm/8-1-f"), waiter(EXTRACT, 2, pod=EXTRACT)),
+            ),
+            permits(Kind.MUTEX, "b", (lease("vm/2b", process="vm/8-1-f"),), (waiter("vm/1b", process="vm/7-1-f"),)),
+        ),
+        (EXTRACT, "vm/7-1-f", "vm/2a", *WAITING),
+        (
+            "likely a deadlock: vm/8-1-f waits for mutex/a, which vm/7-1-f holds; "
+            "vm/7-1-f waits for mutex/b, which vm/8-1-f holds"
+        ),
+        "stop process 7 of vm, which releases mutex/a",
+    ),
     "deadlock of barriers": (
         NamespaceSnapshot("etl", (stage("a", [EXTRACT], [TRANSFORM]), stage("b", [TRANSFORM], [EXTRACT]))),
         (EXTRACT, TRANSFORM),
