@@ -1,7 +1,7 @@
 """`koncli ui`: pages in the browser that show objects, holders and waiters, live.
 
 - `server` answers requests on loopback, and `access` decides which requests are allowed.
-- `feeds` keeps the state of namespaces up to date while pages show them.
+- `feeds` keeps the state of namespaces up to date while pages show them, and `lookups` reads what they leave out.
 - `pages` turns a path into HTML: a module of `views` computes the content, and a template shows it.
 - `source` connects to the Redis that everything is read from.
 """

@@ -17,11 +17,11 @@ from koncli.cluster.awaited_pods import PodReader
 from koncli.follow import Feeder
 from koncli.live_snapshot import LiveSnapshot
 from koncli.ui.histories import Histories
+from koncli.ui.lookups import Lookups
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable
 from konductor_core.flows.reading.key_lists import read_key_list
-from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from koncli.cluster.connection import Cluster
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Status
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Feed", "Feeds"]
 
@@ -67,6 +68,7 @@ class Feed:
         self._outage_start_ms = 0
         self._first_read_deadline = 0.0
         self.histories = Histories(client, lambda: bool(self._outage))
+        self._lookups = Lookups(client, lambda: self._outage)
 
     def start(self) -> None:
         """Begin to read."""
@@ -88,41 +90,42 @@ class Feed:
         """True until every object was read once."""
         return not self._feeder.ready.is_set()
 
-    def state_with_past(self) -> State:
-        """Return the present state, and the histories of the objects that were used."""
-        state = self.state()
-        return replace(state, histories=self.histories.recent(state.snapshot.statuses))
+    @property
+    def outage(self) -> str:
+        """Why Redis cannot be reached. Empty while it can."""
+        return self._outage
 
-    def state(self, named: ObjectRef | None = None) -> State:
-        """Return the present state of the namespace, with the keys that are in use.
+    def state(self, named: ObjectRef | None = None, *, all_busy_keys: bool = False, matching: str = "") -> State:
+        """Return the present state of the namespace, with the keys that are in use, up to a limit.
 
-        `named` is an object or key that a page asks for. If the feed may have left it out, it is read now and added.
+        The arguments add what the feed may have left out: the object or key that is `named`, the keys in use beyond
+        the limit, and the objects and keys whose names have the text `matching`. Raises `Unavailable` if it is not
+        known whether `named` exists.
         """
         partial = self.is_partial
         snapshot = self._live.latest or self._live.objects()
-        # The feed leaves out idle keys, and the objects that it has not reached yet or that are beyond its limit.
-        may_be_missing = named and (named.key or partial or snapshot.unread)
-        if named and may_be_missing and all(status.ref != named for status in snapshot.statuses):
-            snapshot = replace(snapshot, statuses=(*snapshot.statuses, *self._read_named(named)))
+        if named and named.parent not in self._live.unreadable:
+            snapshot = self._lookups.with_named(snapshot, named)
+        if all_busy_keys:
+            snapshot = self._lookups.with_busy_keys(snapshot)
+        if matching:
+            snapshot = self._lookups.with_matches(snapshot, matching)
         with self._lock:
             now_ms = self._outage_start_ms if self._outage else self._live.now_ms()
             state = State.at(now_ms, snapshot)
             return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
 
-    def keys(self, ref: ObjectRef) -> KeysStatus | None:
-        """Return a keyed object's keys that are in use or were used last. None for other objects, or in an outage."""
-        is_keyed = any(status.spec.keyed and status.ref == ref for status in self._live.objects().statuses)
-        if is_keyed and not ref.key and not self._outage:
-            with suppress(NotFound, Unavailable):
-                return self._client.driver.run(read_key_list(ref, MAX_KEYS_LISTED))
-        return None
+    def state_with_past(self, *, all_busy_keys: bool = False) -> State:
+        """Return the present state, and the histories of the objects that were used."""
+        state = self.state(all_busy_keys=all_busy_keys)
+        return replace(state, histories=self.histories.recent(state.snapshot.statuses))
 
-    def _read_named(self, ref: ObjectRef) -> list[Status]:
-        """Return a list with the status of one object or key. It is empty if that is not found, or Redis is down."""
-        if not self._outage:
+    def keys(self, status: Status | None) -> KeysStatus | None:
+        """Return a keyed object's keys that are in use or were used last. None for other objects, or in an outage."""
+        if status and status.spec.keyed and not status.key and not self._outage:
             with suppress(NotFound, Unavailable):
-                return [getattr(self._client, Kind(ref.kind).key)(ref.name, key=ref.key or None).status()]
-        return []
+                return self._client.driver.run(read_key_list(status.ref, MAX_KEYS_LISTED))
+        return None
 
     # ------------------------------------------------------------- in the feed's thread
 

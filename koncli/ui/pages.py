@@ -15,7 +15,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from koncli.ui import assets, links
 from koncli.ui.namespaces import Namespaces
 from koncli.ui.views import grid, holder, leases, objects, overview, pipeline
-from konductor_core.errors import KonductorError, NotFound, Unavailable, one_line
+from konductor_core.errors import InvalidInput, KonductorError, NotFound, Unavailable, one_line
 from konductor_core.values.durations import date_time, to_ms
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_key, check_name, check_namespace
@@ -107,22 +107,27 @@ class Pages:
     def _render_in_namespace(self, feed: Feed, subpath: str, query: Mapping[str, str]) -> Page:
         """Return a page of the feed's namespace.
 
-        While the feed has not read all objects, `NotFound` becomes `Unavailable`, so that the page is soon rendered
-        again.
+        While the feed has not read all objects, or Redis is away, `NotFound` becomes `Unavailable`: the name may well
+        exist, and the page is soon rendered again.
         """
         try:
             return self._route(feed, subpath, query)
         except NotFound:
+            if feed.outage:
+                raise _without_redis(feed.outage) from None
             if feed.is_partial:
                 raise Unavailable(f"not found yet: the objects of namespace {feed.namespace} are being read") from None
             raise
+        except Unavailable as error:
+            raise _without_redis(error.message) from None
 
     def _route(self, feed: Feed, subpath: str, query: Mapping[str, str]) -> Page:
-        """Return the page for `subpath`, the part of the path after the namespace. Raises `NotFound`."""
+        """Return the page for `subpath`, the part of the path after the namespace. Raises `KonductorError`."""
         namespace = feed.namespace
         match subpath.split("/"):
             case [""]:
-                state = feed.state()
+                filters = overview.filters_of(query)
+                state = feed.state(all_busy_keys=any(filters.values()), matching=filters["text"])
                 return self._fill("overview.html", namespace, state, overview.view(state, query))
             case ["pipeline"]:
                 state = feed.state_with_past()
@@ -132,7 +137,7 @@ class Pages:
                 content["grid"] = grid.grid(statuses, content["uses"])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
-                state = feed.state_with_past()
+                state = feed.state_with_past(all_busy_keys=True)
                 name = query.get("name", "")
                 content = holder.view(state, name)
                 return self._fill("holder.html", f"{name} · {namespace}", state, content)
@@ -141,7 +146,7 @@ class Pages:
                 ref = ObjectRef(Kind.parse(kind), namespace, check_name(name), check_key(key) if key else "")
                 return self._object_page(feed, ref, query.get("since", ""))
             case _:
-                raise NotFound(f"there is no page /{namespace}/{subpath}", hint=f"/{namespace} has the overview")
+                raise InvalidInput(f"there is no page /{namespace}/{subpath}", hint=f"/{namespace} has the overview")
 
     def _object_page(self, feed: Feed, ref: ObjectRef, since: str) -> Page:
         """Return the page of one object or key. `since` is the period of its timeline, such as `1h`, or empty."""
@@ -149,7 +154,7 @@ class Pages:
         if error := state.unreadable.get(ref.parent):
             raise error
         state = replace(state, histories=feed.histories.of([ref]))
-        content = objects.view(state, ref, feed.keys(ref))
+        content = objects.view(state, ref, feed.keys(state.graph.statuses.get(ref)))
         lease_events = feed.histories.of_leases(state.graph.statuses.get(ref.parent), ref.key)
         if lease_events:
             state = replace(state, snapshot=feed.histories.with_present_pods(state.snapshot))
@@ -161,3 +166,7 @@ class Pages:
         linked = None if state is None else state.linked
         html = self._templates.get_template(template).render(content, title=title, state=state, linked=linked)
         return Page(title, html, is_complete=state is None or not state.partial)
+
+
+def _without_redis(reason: str) -> Unavailable:
+    return Unavailable(f"No connection to Redis: {reason}", hint="This page is shown as soon as Redis answers.")

@@ -1,8 +1,13 @@
-"""The pages count all keys of an object, although they read and list only some."""
+"""The pages count and find all keys of an object, although they read and list only some."""
 
+import pytest
+
+from konductor_core import Konductor
 from konductor_core.flows.reading.namespace_snapshots import KEYS_READ
 from konductor_core.values.identity import Kind
-from tests.cli.kinds.keyed import keyed, numbered
+from tests.cli.kinds.keyed import handle, keyed, numbered, use
+from tests.support.servers import until
+from tests.ui.rendering import rows, site, text_of
 from tests.ui.serving import expect, serve
 
 
@@ -16,3 +21,65 @@ def test_an_object_with_many_keys_has_their_number_and_says_that_its_list_is_cut
     expect(keys.locator(".note")).to_have_text(f"and {count - keys.locator('tbody tr').count()} more")
     page.goto(served.page("/etl"))
     expect(page.locator("main")).to_contain_text(f"{count} keys in use")
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_the_filter_and_the_address_find_each_key_also_an_idle_one(cli, kind):
+    keyed(cli, kind, "Monday", *numbered(KEYS_READ + 30))
+    with site(cli.k) as pages:
+        for key in ("Monday", "k000", "k115", "k229"):
+            name = f"{kind.key}/x/{key}"
+            for text in (key, key[1:], name.upper()):
+                assert rows(pages.render("/etl", {"text": text})) == [name]
+            shown = pages.render(f"/etl/{kind.key}/x", {"key": key})
+            assert (shown.status, "does not exist" in shown.html) == (200, False)
+
+
+def test_the_name_of_an_object_does_not_list_its_idle_keys(cli):
+    keyed(cli, Kind.MUTEX, "busy", "idle")[1].release()
+    with site(cli.k) as pages:
+        assert rows(pages.render("/etl", {"text": "mutex/x"})) == ["mutex/x", "mutex/x/busy"]
+
+
+def test_the_holder_of_a_key_that_was_not_read_is_found(cli):
+    keyed(cli, Kind.MUTEX)
+    handle(cli, Kind.MUTEX, "a").lock(holder="solo")
+    for key in numbered(KEYS_READ):
+        use(cli, Kind.MUTEX, key)
+    with site(cli.k) as pages:
+        assert "mutex/x/a" not in rows(pages.render("/etl", {}))
+        found = pages.render("/etl", {"text": "solo"})
+        assert (rows(found), "not read" in found.html) == (["mutex/x/a"], False)
+        assert "solo has held mutex/x/a" in text_of(pages.render("/etl/holder", {"name": "solo"}))
+
+
+def test_an_object_beyond_the_limit_is_found_with_its_keys(cli, monkeypatch):
+    monkeypatch.setattr("koncli.ui.feeds.OBJECTS", 1)
+    cli.k.barrier("first").define(1)
+    keyed(cli, Kind.MUTEX, "orders")
+    with site(cli.k) as pages:
+        assert rows(pages.render("/etl", {})) == ["barrier/first"]
+        assert rows(pages.render("/etl", {"text": "mutex/x"})) == ["mutex/x", "mutex/x/orders"]
+        assert "orders Locked held by h" in text_of(pages.render("/etl/mutex/x", {}))
+        assert "1 object was not read" in text_of(pages.render("/etl/holder", {"name": "h"}))
+
+
+def test_while_redis_is_away_nothing_is_said_not_to_exist(fresh_server):
+    server = fresh_server()
+    with Konductor(server.url, namespace="etl") as k:
+        k.mutex("x").define(keyed=True)
+        for key in ("seen", "unseen"):
+            k.mutex("x", key=key).lock(holder="h").release()
+        with site(k) as pages:
+            assert "does not exist" in pages.render("/etl/mutex/x", {"key": "never"}).html
+            assert pages.render("/etl/mutex/x", {"key": "seen"}).status == 200
+            server.kill()
+            # The first of these pages may be rendered before the feed has noticed the outage.
+            unknown = [("/etl/mutex/x", {"key": "unseen"}), ("/etl/mutex/other", {}), ("/etl/holder", {"name": "new"})]
+            for path, query in unknown:
+                shown = pages.render(path, query)
+                assert (shown.status, "No connection to Redis" in shown.html) == (503, True), path
+                until(lambda: "No connection" in pages.render("/etl", {}).html, "the feed has noticed the outage")
+            last_known = text_of(pages.render("/etl/mutex/x", {"key": "seen"}))
+            assert "This is the last known state. mutex/x/seen Unlocked" in last_known
+            assert "there is no page" in pages.render("/etl/a/b/c", {}).html

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.explanation import explain_in
-from konductor_core.explain.live.sentences import amount, reason, taking_part
+from konductor_core.explain.live.sentences import amount, counted, reason, taking_part
 from konductor_core.explain.past.activity_text import activity_text
 
 if TYPE_CHECKING:
@@ -25,15 +25,19 @@ def view(state: State, name: str) -> dict[str, Any]:
     # By identity, so that a lease or wait that is found under several of these names is listed once.
     leases = {id(held): held for holder in holders for held in graph.held_by(holder)}
     waits = {id(wait): wait for holder in holders for wait in graph.waits_of(holder)}
+    unread_count = state.snapshot.unread
+    verb = "was" if unread_count == 1 else "were"
+    unread_note = f"{counted(unread_count, 'object')} {verb} not read, and may name it." if unread_count else ""
     try:
         explanation = explain_in(graph, name, is_holder=True)
-    except NotFound:
+    except NotFound as error:
         if not activities:
-            raise
+            raise NotFound(error.message, hint=unread_note or error.hint) from None
         explanation = None  # only its past is known
     return {
         "explanation": explanation,
         "name": name,
+        "unread_note": unread_note,
         "held": [(held, amount(held.ref.kind, held.lease.permits, held.lease.mode)) for held in leases.values()],
         "waits": [(wait, reason(graph, wait)) for wait in waits.values()],
         "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if leases or waits else (),

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Row", "view"]
+__all__ = ["Row", "filters_of", "view"]
 
 ROWS_SHOWN: Final = 100
 """The most rows that are shown unless the query has `all`. With more, the browser's layout takes longer than koncli."""
@@ -41,9 +41,14 @@ class Row:
     labels: tuple[str, ...]
 
 
+def filters_of(query: Mapping[str, str]) -> dict[str, str]:
+    """Return the value of each filter in a query. It is empty if the filter is not used."""
+    return {name: query.get(name, "").strip() for name in ("text", "label", "kind", "waiting")}
+
+
 def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
     """Return the content of overview.html. The query has `text`, `label` (a selector), `kind`, `waiting` or `all`."""
-    filters = {name: query.get(name, "").strip() for name in ("text", "label", "kind", "waiting")}
+    filters = filters_of(query)
     problem = ""
     try:
         statuses = list(_matching_statuses(state, **filters))

@@ -1,0 +1,158 @@
+"""Reads the objects and keys that a page asks for, and that the feed of its namespace has left out.
+
+A *feed* keeps a snapshot of a namespace up to date. A *key* is one of the independent copies of a keyed object, such as
+`orders` in `mutex/table/orders`, and is *busy* while it is held or waited for. The snapshot has a limited number of
+objects and busy keys, and few idle keys. So it cannot show that a name does not exist: only Redis can.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.errors import NotFound, Unavailable, Unreadable
+from konductor_core.flows.reading.namespace_snapshots import ITEMS_READ, WAITERS_READ, read_object
+from konductor_core.flows.reading.snapshots import READERS, read_keys
+from konductor_core.storage.keys import ObjectKeys, keys_limit
+from konductor_core.values.identity import Kind, ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
+    from konductor_core.models import Status
+
+    Reader = Callable[[ObjectRef], Flow[Sequence[Status]]]
+
+__all__ = ["Lookups"]
+
+MAX_OBJECTS_FOUND: Final = 100
+"""The most objects beyond the feed's limit that are read because their names match a filter."""
+
+REST_FACTOR: Final = 5
+"""A result is reused for this many times as long as its read took, so that an open page cannot keep Redis busy."""
+
+
+class _Result(NamedTuple):
+    statuses: Sequence[Status]
+    reuse_until: float
+    """A time of `time.monotonic`."""
+
+
+class Lookups:
+    """Adds statuses to the snapshots of one namespace. `outage` returns why Redis cannot be reached, or "" if it can.
+
+    During an outage, the statuses are those that were read last.
+    """
+
+    def __init__(self, client: Konductor, outage: Callable[[], str]) -> None:
+        self._client = client
+        self._outage = outage
+        self._results: dict[tuple[Reader, ObjectRef], _Result] = {}
+
+    def with_named(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
+        """Return the snapshot with an object or key, if that exists. Raises `Unavailable` if that is not known."""
+        if not _has(snapshot, ref.parent):
+            snapshot = _extended(snapshot, self._read(_object_and_busy_keys, ref.parent))
+        if ref.key and not _has(snapshot, ref):
+            snapshot = _extended(snapshot, self._read(_one_key, ref))
+        return snapshot
+
+    def with_busy_keys(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
+        """Return the snapshot with all busy keys of its objects. Those that cannot be read still count as `unread`."""
+        unread_keys = dict(snapshot.unread_keys)
+        unread = snapshot.unread
+        keys: list[Status] = []
+        for ref in snapshot.unread_keys:
+            with suppress(Unavailable, Unreadable):
+                keys += self._read(_busy_keys, ref)
+                unread -= unread_keys.pop(ref)
+        return replace(_extended(snapshot, keys), unread=unread, unread_keys=unread_keys)
+
+    def with_matches(self, snapshot: NamespaceSnapshot, text: str) -> NamespaceSnapshot:
+        """Return the snapshot with the objects and keys, also idle ones, whose names have a text in any case."""
+        text = text.lower()
+        matches: list[Status] = []
+        with suppress(Unavailable):  # the page says so, and shows the matches among the last known objects
+            for ref in [status.ref for status in snapshot.statuses if status.spec.keyed and not status.key]:
+                with suppress(Unreadable):
+                    matches += [key for key in self._read(_all_keys, ref) if _names_key(text, key.ref)]
+            unread_refs = [ref for ref in self._unread_objects(snapshot) if text in ref.id]
+            for ref in unread_refs[:MAX_OBJECTS_FOUND]:
+                with suppress(Unreadable):
+                    matches += self._read(_object_and_busy_keys, ref)
+        return _extended(snapshot, matches)
+
+    def _unread_objects(self, snapshot: NamespaceSnapshot) -> list[ObjectRef]:
+        """Return the objects that are beyond the feed's limit. Raises `Unavailable`."""
+        has_all_objects = snapshot.unread == sum(snapshot.unread_keys.values())
+        if has_all_objects or self._outage():
+            return []
+        listed_refs = {ObjectRef(kind, snapshot.namespace, name) for kind, name in self._client.objects()}
+        return sorted(listed_refs - {status.ref for status in snapshot.statuses})
+
+    def _read(self, reader: Reader, ref: ObjectRef) -> Sequence[Status]:
+        """Return what a reader finds: nothing if `ref` does not exist. Raises `Unavailable` without an earlier find."""
+        last = self._results.get((reader, ref))
+        began = time.monotonic()
+        if last and began < last.reuse_until:
+            return last.statuses
+        try:
+            if outage := self._outage():
+                raise Unavailable(outage)  # noqa: TRY301 - a known outage is handled as a new one is
+            statuses = self._client.driver.run(reader(ref))
+        except NotFound:
+            self._results.pop((reader, ref), None)
+            return ()
+        except Unavailable:
+            if last is None:
+                raise
+            return last.statuses
+        ended = time.monotonic()
+        self._results[reader, ref] = _Result(statuses, ended + REST_FACTOR * (ended - began))
+        return statuses
+
+
+def _names_key(text: str, ref: ObjectRef) -> bool:
+    """Return whether a text is about one key: `2027` and `loaded/2` for `barrier/loaded/2027`, but not `loaded`."""
+    return text in ref.key.lower() or (text in ref.id.lower() and text not in ref.parent.id)
+
+
+def _has(snapshot: NamespaceSnapshot, ref: ObjectRef) -> bool:
+    return any(status.ref == ref for status in snapshot.statuses)
+
+
+def _extended(snapshot: NamespaceSnapshot, statuses: Iterable[Status]) -> NamespaceSnapshot:
+    """Return the snapshot with those of the statuses that it lacks, in the order of their names."""
+    status_by_ref = {status.ref: status for status in (*statuses, *snapshot.statuses)}
+    return replace(snapshot, statuses=tuple(status_by_ref[ref] for ref in sorted(status_by_ref)))
+
+
+def _redis_keys(ref: ObjectRef) -> ObjectKeys:
+    return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+
+
+def _object_and_busy_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
+    statuses, _ = yield from read_object(ref)
+    return statuses
+
+
+def _one_key(ref: ObjectRef) -> Flow[Sequence[Status]]:
+    status = yield from READERS[Kind(ref.kind)](_redis_keys(ref), waiters=WAITERS_READ)
+    return [status]
+
+
+def _busy_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
+    keys = _redis_keys(ref)
+    listing = yield from read_keys(keys, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
+    return listing.statuses
+
+
+def _all_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
+    keys = _redis_keys(ref)
+    listing = yield from read_keys(keys, 0, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
+    return listing.statuses
