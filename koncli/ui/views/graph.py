@@ -1,8 +1,8 @@
 """Answers "where do the boxes and arrows of a pipeline's graph go?" Sizes are in SVG units. Does no I/O.
 
 The input is a set of *uses*, such as "the job `load` waits for `barrier/extracted`". Each job and object becomes a box,
-and each use an arrow to the box that depends on the other. A use's *actor* is the side that acts, here `load`. A box's
-*tone* is the name of the style in which it is drawn, such as `failed`. The method has three steps:
+and the uses that link two boxes become one arrow to the box that depends on the other. A use's *actor* is the side that
+acts, here `load`. A box's *tone* is the name of its style, such as `failed`. The method has three steps:
 
 1. Merge many jobs that do the same into one box.
 2. Sort the boxes into *layers*, which are the columns of the picture, so that arrows point right and few of them cross.
@@ -103,15 +103,13 @@ def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "")
     """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn."""
     # Drop arrows from a box to itself, at which the layout library would abort the process. Such an arrow arises if
     # the holder of a lock has the same name as the lock.
-    all_uses = {use for use in uses if use.actor != use.object}
-    # Of a use that is both past and present, only the present one is drawn.
-    distinct_uses = sorted(use for use in all_uses if use.now or use._replace(now=True) not in all_uses)
+    distinct_uses = _one_use_per_link(use for use in uses if use.actor != use.object)
     merged = _merge_alike_jobs(distinct_uses, states)
     arrows = {(*_direction(use), use) for use in merged.uses}
 
     # A job's arrow to a lock is reversed while the job holds it. Lay out the boxes as if no lock were held now, or the
     # job's box would jump to the other side of the lock.
-    layout_arrows = sorted({_direction(use._replace(now=False)) for use in merged.uses})
+    layout_arrows = sorted({_link(use) for use in merged.uses})
     unplaced_boxes = []
     needed_widths = {}
     for name in sorted({name for arrow in layout_arrows for name in arrow}):
@@ -132,8 +130,19 @@ def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]], run: str = "")
         for source, target, use in sorted(arrows)
     )
     width = max((box.x + box.width / 2 for box in boxes), default=0.0) + MARGIN
-    height = max((box.y for box in boxes), default=0.0) + BOX_HEIGHT / 2 + MARGIN
+    height = layout.lowest_y + BOX_HEIGHT / 2 + MARGIN
     return Drawing(tuple(boxes), lines, round(width), round(height))
+
+
+def _one_use_per_link(uses: Iterable[Use]) -> list[Use]:
+    """Return, for each link between two boxes, the use that says most: a present one, and of those a wait.
+
+    A Job may have waited for a semaphore, hold it with one pod, wait for it with another, and plan to acquire it.
+    """
+    use_by_link: dict[tuple[str, str], Use] = {}
+    for use in sorted(uses, key=lambda use: (not use.now, use.now and use.how != "waits", use)):
+        use_by_link.setdefault(_link(use), use)
+    return sorted(use_by_link.values())
 
 
 def _kind_and_name(object_id: str) -> tuple[str, str]:
@@ -197,6 +206,11 @@ def _merge_alike_jobs(uses: list[Use], states: dict[str, tuple[str, str]]) -> _M
     return _MergedUses(kept_uses, counts, objects)
 
 
+def _link(use: Use) -> tuple[str, str]:
+    """Return what is needed and what needs it. Unlike the direction of an arrow, that stays while a lock is held."""
+    return _direction(use._replace(now=False))
+
+
 def _direction(use: Use) -> tuple[str, str]:
     """Return the source and the target of a use's arrow. The target depends on the source.
 
@@ -236,6 +250,8 @@ class _Layout:
 
         self.widths = {name: widths[layer] for name, layer in layer_of.items()}
         self.centers = {name: point_of[node_of[name]] for name in names}
+        self.lowest_y = max((y for _, y in point_of.values()), default=0.0)
+        """The y of the lowest center or waypoint."""
         self._waypoints: dict[tuple[str, str], list[tuple[float, float]]] = {}
         for *_, segments in components:
             for (source, target), nodes in _waypoints_by_edge(segments or [], len(names)).items():

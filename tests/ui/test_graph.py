@@ -1,0 +1,35 @@
+"""The graph of a pipeline has one arrow for each link, and each box has the state of its Job."""
+
+import re
+from itertools import combinations
+
+import pytest
+
+from koncli.ui.uses import Use
+from koncli.ui.views.graph import draw
+
+WAITS_NOW = Use("load", "mutex/db", "waits", now=True)
+HOLDS_NOW = Use("load", "mutex/db", "holds", now=True)
+USES_OF_A_LOCK = [WAITS_NOW, HOLDS_NOW, Use("load", "mutex/db", "holds"), Use("load", "mutex/db", "waits")]
+"""The use that says most comes first."""
+
+
+@pytest.mark.parametrize("uses", [uses for count in (2, 3, 4) for uses in combinations(USES_OF_A_LOCK, count)])
+def test_all_uses_of_a_lock_by_one_job_are_one_arrow(uses):
+    assert draw(uses, {}).lines == draw(uses[:1], {}).lines
+
+
+def test_a_job_that_opens_a_gate_in_two_ways_has_one_arrow():
+    assert len(draw([Use("load", "gate/g", "arrives"), Use("load", "gate/g", "unblocks")], {}).lines) == 1
+
+
+def test_a_job_that_arrives_at_a_barrier_and_waits_there_has_an_arrow_each_way():
+    drawing = draw([Use("load", "barrier/b", "arrives"), Use("load", "barrier/b", "waits", now=True)], {})
+    assert {line.text for line in drawing.lines} == {"load arrives at barrier/b", "load waits for barrier/b"}
+
+
+def test_an_arrow_that_passes_other_boxes_stays_in_the_picture():
+    chain = [Use("b", "a", "follows"), Use("c", "b", "follows"), Use("d", "c", "follows")]
+    drawing = draw([*chain, Use("c", "a", "follows"), Use("d", "a", "follows"), Use("d", "b", "follows")], {})
+    heights = [float(y) for line in drawing.lines for y in re.findall(r",([\d.]+)", line.path)]
+    assert max(heights) < drawing.height
