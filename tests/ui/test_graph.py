@@ -1,12 +1,16 @@
 """The graph of a pipeline has one arrow for each link, and each box has the state of its Job."""
 
 import re
+from dataclasses import replace
 from itertools import combinations
 
 import pytest
 
 from koncli.ui.uses import Use
+from koncli.ui.views import pipeline
 from koncli.ui.views.graph import draw
+from tests.support.snapshots import barrier, group
+from tests.ui.pages import state
 
 WAITS_NOW = Use("load", "mutex/db", "waits", now=True)
 HOLDS_NOW = Use("load", "mutex/db", "holds", now=True)
@@ -33,3 +37,20 @@ def test_an_arrow_that_passes_other_boxes_stays_in_the_picture():
     drawing = draw([*chain, Use("c", "a", "follows"), Use("d", "a", "follows"), Use("d", "b", "follows")], {})
     heights = [float(y) for line in drawing.lines for y in re.findall(r",([\d.]+)", line.path)]
     assert max(heights) < drawing.height
+
+
+def boxes(*statuses):
+    drawing = pipeline.view(state(*statuses), {})["drawing"]
+    return {box.name: (box.state, box.tone) for box in drawing.boxes if not box.is_object}
+
+
+@pytest.mark.parametrize("key", ["", "monday"])
+@pytest.mark.parametrize("phase", ["Waiting", "Failed"])
+def test_the_unfinished_members_of_a_wait_group_work(phase, key):
+    members = replace(group(("eu", "us")), phase=phase, key=key)
+    assert boxes(members) == {"eu": ("works", "works"), "us": ("works", "works")}
+
+
+def test_a_member_works_although_it_has_arrived_at_a_barrier_unless_it_waits():
+    shown = boxes(group(("eu", "us")), barrier("b", 4, arrived=("eu", "us", "asia"), waiters=("us",)))
+    assert shown == {"eu": ("works", "works"), "us": ("waits", "waits"), "asia": ("arrived", "arrived")}

@@ -68,8 +68,6 @@ _HOW_BY_ACTIVITY: Final[dict[str, How]] = {
 }
 _TONES_ABOVE_RUNNING: Final = frozenset({"failed", "superseded", "upstream"})
 """The tones that a job keeps even while one of its pods runs."""
-_STATE_BY_HOW: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
-"""The state that a present use gives a job. Of several uses, the one that is first here decides."""
 
 
 def view(
@@ -248,7 +246,7 @@ def _gate_uses(state: State) -> Iterator[Use]:
                 yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
 
 
-def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) -> States:
+def _present_states(state: State, present_uses: Collection[Use], job_of: JobOf) -> States:
     """Return the present state and tone of objects and jobs. Each step overrides those before it."""
     statuses = state.snapshot.statuses
     states: States = {}
@@ -256,12 +254,17 @@ def _present_states(state: State, present_uses: Iterable[Use], job_of: JobOf) ->
     # The objects of the namespace.
     states |= {status.ref.id: (share_of(status).text, phase_of(status)) for status in statuses}
 
-    # Jobs, by their uses. A wait says more about a job than a lease or an arrival, so waits come last.
+    # Jobs, by what they do. Work says more about a job than an arrival, and a wait says most.
     expected_jobs = {job_of(missing.shown) for status in statuses for missing in getattr(status, "missing", ())}
-    for use in sorted(present_uses, key=lambda use: list(_STATE_BY_HOW).index(use.how), reverse=True):
-        is_expected = use.how == "arrives" and use.actor in expected_jobs
-        word = "expected" if is_expected else _STATE_BY_HOW[use.how]
-        states[use.actor] = word, word
+    unfinished_members = {job_of(member.shown) for status in statuses for member in getattr(status, "members", ())}
+    jobs_by_state = {
+        "arrived": {use.actor for use in present_uses if use.how == "arrives"},
+        "expected": expected_jobs,
+        "works": unfinished_members | {use.actor for use in present_uses if use.how == "holds"},
+        "waits": {use.actor for use in present_uses if use.how == "waits"},
+    }
+    for word, jobs in jobs_by_state.items():
+        states |= dict.fromkeys(jobs, (word, word))
 
     # Jobs whose wait has failed, then superseded participants, then those that have really failed.
     for pod, ref in state.graph.failed_waits.items():
