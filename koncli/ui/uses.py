@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from typing import Literal, NamedTuple
 
-__all__ = ["How", "Use"]
+__all__ = ["How", "Use", "split_selector"]
 
 How = Literal["arrives", "waits", "follows", "holds", "opens", "unblocks", "belongs"]
 
@@ -21,3 +22,11 @@ class Use(NamedTuple):
     and `unblocks` from a job there. `belongs` leads from a job to an awaited selector or workload that includes it."""
     now: bool = False
     """True for a present wait or lease. False for what is over, or only planned."""
+    run: str = ""
+    """With `waits` and `belongs`: the `konductor.io/run` of the job that waits. It decides what a selector means."""
+
+
+def split_selector(object_id: str) -> tuple[str, str] | None:
+    """Return `job` and `[a.io/stage=load]` for such a selector, and None for any other object."""
+    selector = re.fullmatch(r"((?:[^/]+/)?job)(\[.*)", object_id)
+    return (selector[1], selector[2]) if selector else None

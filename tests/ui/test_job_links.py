@@ -247,3 +247,48 @@ def test_selectors_that_begin_alike_are_different_links_of_the_grid(names):
         Use("report", after, "belongs"),
     ]
     assert grid([barrier(name, 1, key="monday") for name in names], uses).stages == ["barrier/first", "barrier/second"]
+
+
+def two_runs(*, is_met=None):
+    """Return the pods of two runs whose reports wait for the same selector, and their waits."""
+    name = SELECTORS[0]
+    pods = {}
+    for run, result in (("monday", CRASH), ("tuesday", None)):
+        pods[f"e-{run}"] = worker(f"extract-{run}", result, run=run)
+        pods[f"r-{run}"] = waiter(name, f"report-{run}", f"extract-{run}", is_met=is_met)._replace(run=run)
+    gated = [
+        waits(name, "failed", "r-monday", ("extract-monday",)),
+        waits(name, "pending", "r-tuesday", ("extract-tuesday",)),
+    ]
+    return pods, gated if is_met is None else []
+
+
+@pytest.mark.parametrize("is_met", [None, True, False])
+def test_a_selector_leads_only_from_the_jobs_of_the_run_that_waits(is_met):
+    pods, gated = two_runs(is_met=is_met)
+    view = shown(pods, *gated)
+    days = ("monday", "tuesday")
+    linked = {(first, last) for first in days for last in days if leads(view, f"extract-{first}", f"report-{last}")}
+    assert linked == {("monday", "monday"), ("tuesday", "tuesday")}
+
+
+def test_a_selector_has_a_state_for_each_run():
+    pods, gated = two_runs()
+    states = {name: state for name, state in boxes(shown(pods, *gated)).items() if name.startswith("job[")}
+    assert states == {"job[stage=extract] of run monday": "failed", "job[stage=extract] of run tuesday": "not met"}
+
+
+@pytest.mark.parametrize("run, selector, job", [("monday", "failed", "failed"), ("tuesday", "not met", "running")])
+def test_the_graph_of_a_chosen_run_has_only_its_own_selected_jobs(run, selector, job):
+    pods, gated = two_runs()
+    expected = {f"extract-{run}": job, "job[stage=extract]": selector, f"report-{run}": "waits"}
+    assert boxes(shown(pods, *gated, run=run)) == expected
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_job_of_the_same_name_from_another_run_is_not_blamed(name):
+    lock = on("mutex/db", (0, "granted", "e"), start_ms=START)
+    pods = {"e": worker(run="tuesday"), "r": waiter(name)}
+    view = shown(pods, waits(name, "failed"), histories=[lock], planned=[Use("extract", "mutex/db", "holds")])
+    assert boxes(view)["extract"] == "running"
+    assert not [use for use in view["uses"] if use.how == "belongs"]

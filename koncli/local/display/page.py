@@ -13,6 +13,7 @@ from koncli.ui.uses import Use
 from konductor_core.client import Konductor
 from konductor_core.errors import InvalidInput
 from konductor_core.values.guests import holder_in
+from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
     import contextlib
@@ -68,11 +69,13 @@ class RunSource:
                 for ref in step.objects:
                     if step.verb not in _USE_OF_VERB or ref.namespace != namespace:
                         continue
-                    # The object's key is the pod's *run*, such as a date. For a CronJob, that is not known in advance.
-                    if workload.ref.kind == "CronJob" and ref.key and ref.key == step.run:
+                    # The pod's *run*, such as a date, is the object's key, or decides what a selector means. For a
+                    # CronJob, the run is not known in advance.
+                    depends_on_run = step.run and (ref.key == step.run or is_selector(ref.name))
+                    if workload.ref.kind == "CronJob" and depends_on_run:
                         continue
                     holder = holder_in(namespace, workload.ref.namespace, workload.ref.name)
-                    uses.append(Use(holder, ref.id, _USE_OF_VERB[step.verb]))
+                    uses.append(Use(holder, ref.id, _USE_OF_VERB[step.verb], run=step.run))
         return uses
 
     def phases(self, namespace: str) -> dict[str, str]:

@@ -13,12 +13,12 @@ If `extract` arrives at `barrier/extracted` and `load` waits for it, the three b
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from koncli.ui.uses import split_selector
 from koncli.ui.views import layers
 
 if TYPE_CHECKING:
@@ -147,9 +147,8 @@ def _one_use_per_link(uses: Iterable[Use]) -> list[Use]:
 
 def _kind_and_name(object_id: str) -> tuple[str, str]:
     """Split `barrier/loaded/monday` at its first slash, and a selector such as `job[a.io/stage=load]` before `[`."""
-    selector = re.fullmatch(r"((?:[^/]+/)?job)(\[.*)", object_id)
-    if selector:
-        return selector[1], selector[2]
+    if selector := split_selector(object_id):
+        return selector
     kind, _, name = object_id.partition("/")
     return kind, name
 

@@ -30,13 +30,13 @@ _JOB_KINDS: Final = frozenset({"job", "deployment"})
 """The kinds that the graph shows as jobs, by their names alone."""
 
 
-def selections(object_id: str, jobs: Iterable[str]) -> Iterator[Use]:
-    """Yield a use from each Job to the selector `object_id` that has matched it, and nothing for other objects.
+def selections(object_id: str, jobs: Iterable[str], run: str) -> Iterator[Use]:
+    """Yield a use from each Job to the selector `object_id` that has matched it for a waiter of `run`.
 
-    A selector of another namespace, `team-b/job[app=etl]`, gets none: a Job of this namespace may have the same name.
+    Other objects get none. Nor does `team-b/job[app=etl]`: a Job of this namespace may have the same name.
     """
     if object_id.startswith("job["):
-        yield from (Use(f"job/{job}", object_id, "belongs") for job in jobs if job)
+        yield from (Use(f"job/{job}", object_id, "belongs", run=run) for job in jobs if job)
 
 
 class JobBoxes:

@@ -33,8 +33,16 @@ from koncli.ui.views.job_results import (
     victims_of,
     with_results,
 )
+from koncli.ui.views.selector_boxes import SelectorBoxes, without_other_runs
 from koncli.ui.views.shares import share_of
-from koncli.ui.views.wait_for import RUNNING, present_selections, recorded_uses, running_jobs, unmet_states
+from koncli.ui.views.wait_for import (
+    RUNNING,
+    present_selections,
+    recorded_uses,
+    running_jobs,
+    unmet_states,
+    without_namesakes,
+)
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.live.statuses import failures, is_superseded, unmet
 from konductor_core.explain.past.runs import PAUSE
@@ -83,10 +91,7 @@ def view(
     job_of = partial(_job_of, origins, {use.actor for use in planned})
     ended_phases = {job_of(job): phase for job, phase in (phases or {}).items()}
     is_over = run is not None and _is_over(run, state, ended_phases, job_of)
-    activities = [activity for activity in run.activities if activity.kind in _HOW_BY_ACTIVITY] if run else []
-    past_uses = {Use(job_of(act.actor), act.ref.id, _HOW_BY_ACTIVITY[act.kind]) for act in activities}
-    for activity in activities:
-        past_uses.update(selections(activity.ref.id, [activity.job]))
+    past_uses = set(_past_uses(run, origins, job_of)) if run else set()
     boxes = JobBoxes(state.snapshot.origins, job_of)
 
     shows_ended_run = run and run.end_ms is not None and query.get("run")
@@ -94,26 +99,30 @@ def view(
         objects = {use.object for use in past_uses}
         uses = past_uses | {use for use in _gate_uses(state) if use.object in objects}
         uses.update(recorded_uses(state, job_of, run.name))  # the `wait-for` conditions of the run's pods
+        selectors = SelectorBoxes(uses)
         run_pods = {
             pod: origin for pod, origin in state.snapshot.origins.items() if pod in run.actors or origin.run == run.name
         }
         latch_uses = set(_expired_latch_uses(state, run_pods, job_of))
         results = results_of(run_pods, job_of)
         past_states = with_results(_past_states(run, origins, job_of, is_over=is_over), results)
-        states = _usage_counts(run.activities) | past_states
+        states = _usage_counts(run.activities, origins, selectors) | past_states
     else:
         present_uses = set(_present_uses(state, job_of))
         uses = present_uses | past_uses | {*_gate_uses(state), *planned, *recorded_uses(state, job_of)}
         uses.update(present_selections(state), _unlisted_arrivals(state, job_of))
+        if run and run.is_keyed and query.get("run"):
+            uses = without_other_runs(uses, run.name)
+        selectors = SelectorBoxes(without_namesakes(state, uses))
         latch_uses = set(_expired_latch_uses(state, state.snapshot.origins, job_of))
         # The controller has no record of a Job without Konductor's annotations, but the cluster may list it as failed.
         results = {boxes.name_of(f"job/{job}"): FAILED for job in state.graph.failed_jobs.listed}
         results |= results_of(state.snapshot.origins, job_of)
         # Each source of states overrides those before it.
         past_states = _past_states(run, origins, job_of, is_over=is_over) if run else {}
-        states = _usage_counts(state.past.activities) | _condition_states(state, boxes)
+        states = _usage_counts(state.past.activities, origins, selectors) | _condition_states(state, boxes)
         states |= with_results(past_states, results)
-        states |= unmet_states(state, boxes) | _present_states(state, present_uses, job_of)
+        states |= unmet_states(state, boxes, selectors) | _present_states(state, present_uses, job_of)
         for job in running_jobs(state, job_of, boxes):
             _, tone = states.get(job, RUNNING)
             if tone not in _TONES_ABOVE_RUNNING:
@@ -123,7 +132,7 @@ def view(
                 states[job] = phase.lower(), phase
         results |= victims_of(state.causes, job_of)
 
-    uses = boxes.connected(uses | latch_uses)
+    uses = boxes.connected(selectors.uses | latch_uses)
     latch_victims = {use.actor: UPSTREAM_FAILED for use in latch_uses if results.get(use.actor) != SUPERSEDED}
     states = excused(states, results | latch_victims, uses)
     content |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
@@ -151,6 +160,15 @@ def _is_over(run: Run, state: State, ended: Collection[str], job_of: JobOf) -> b
     # Deployments never end, so they are not waited for.
     jobs = {job_of(actor) for actor in run.actors if state.graph.origins.of(actor).kind != "Deployment"}
     return run.end_ms is not None and (jobs.issubset(ended) or state.graph.now_ms - run.end_ms > PAUSE)
+
+
+def _past_uses(run: Run, origins: Origins, job_of: JobOf) -> Iterator[Use]:
+    """Yield the uses that the activities of a run show."""
+    for activity in run.activities:
+        if how := _HOW_BY_ACTIVITY.get(activity.kind):
+            actor_run = origins.run_of(activity.actor)
+            yield Use(job_of(activity.actor), activity.ref.id, how, run=actor_run)
+            yield from selections(activity.ref.id, [activity.job], actor_run)
 
 
 def _past_states(run: Run, origins: Origins, job_of: JobOf, *, is_over: bool) -> States:
@@ -190,9 +208,11 @@ def _expired_latch_uses(state: State, pods: Collection[str], job_of: JobOf) -> I
             yield from (Use(job_of(job.pod), latch.id, "waits") for latch in failed_jobs.awaited_latches(job))
 
 
-def _usage_counts(activities: Iterable[Activity]) -> States:
+def _usage_counts(activities: Iterable[Activity], origins: Origins, selectors: SelectorBoxes) -> States:
     """Return how often each object was used, as its state, such as `3 arrived` or `held 2 times`."""
-    counts = Counter((activity.ref.id, activity.kind) for activity in activities)
+    counts = Counter(
+        (selectors.name_of(activity.ref.id, origins.run_of(activity.actor)), activity.kind) for activity in activities
+    )
     states: States = {}
     for shown_kind in ("waited", "started", "held", "arrived"):  # the last one that an object has is shown
         for (object_id, kind), count in counts.items():
@@ -208,7 +228,7 @@ def _usage_counts(activities: Iterable[Activity]) -> States:
 def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
     """Yield the uses that the present statuses show: waits, leases, arrivals, expected pods and failed waits."""
     for wait in state.graph.waits():
-        yield Use(job_of(wait.actor), wait.ref.id, "waits", now=True)
+        yield Use(job_of(wait.actor), wait.ref.id, "waits", now=True, run=state.graph.origins.run_of(wait.actor))
     for held in state.graph.leases():
         yield Use(job_of(held.actor), held.ref.id, "holds", now=True)
     for status in state.snapshot.statuses:

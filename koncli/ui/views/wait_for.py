@@ -12,16 +12,18 @@ from typing import TYPE_CHECKING, Final
 from koncli.ui.uses import Use
 from koncli.ui.views.job_boxes import selections
 from koncli.ui.views.job_results import SUPERSEDED
+from konductor_core.explain.live.failed_jobs import awaited_job
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from koncli.ui.state import State
     from koncli.ui.views.job_boxes import JobBoxes
+    from koncli.ui.views.selector_boxes import SelectorBoxes
     from konductor_core.conditions.wait_for import Unmet
 
-__all__ = ["RUNNING", "present_selections", "recorded_uses", "running_jobs", "unmet_states"]
+__all__ = ["RUNNING", "present_selections", "recorded_uses", "running_jobs", "unmet_states", "without_namesakes"]
 
 RUNNING: Final = ("running", "works")
 """The state and the tone of a job that runs."""
@@ -45,26 +47,41 @@ def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = 
         for name in origin.awaits:
             # For a keyed object, the pod waits for the key that is named after its run.
             keyed_name = f"{name}/{origin.run}"
-            yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits")
+            yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits", run=origin.run)
         for wait in origin.waited:
-            yield from selections(wait.target, [wait.job])
+            yield from selections(wait.target, [wait.job], origin.run)
 
 
 def present_selections(state: State) -> Iterator[Use]:
     """Yield a use from each Job that keeps a pod waiting to the selector that matches it."""
     for wait in state.graph.waits():
         if wait.condition:
-            yield from selections(wait.ref.id, wait.condition.jobs)
+            yield from selections(wait.ref.id, wait.condition.jobs, state.graph.origins.run_of(wait.actor))
 
 
-def unmet_states(state: State, boxes: JobBoxes) -> dict[str, tuple[str, str]]:
+def without_namesakes(state: State, uses: Iterable[Use]) -> set[Use]:
+    """Return the uses, except those that lead to a selector from a Job whose name has since gone to another run."""
+    return {use for use in uses if use.how != "belongs" or _is_of_run(state, use.actor, use.run)}
+
+
+def _is_of_run(state: State, object_id: str, run: str) -> bool:
+    """Return whether an object counts for the pods of a run. Only a Job of another run does not."""
+    return state.graph.failed_jobs.is_of_run(awaited_job(object_id), run)
+
+
+def unmet_states(state: State, boxes: JobBoxes, selectors: SelectorBoxes) -> dict[str, tuple[str, str]]:
     """Return the state and the tone of each object that keeps a pod waiting, and of the Jobs of such a selector."""
     states = {}
     for wait in state.graph.waits():
-        if wait.condition:
-            selected_ids = [use.actor for use in selections(wait.ref.id, wait.condition.jobs)]
-            for object_id in (wait.ref.id, *selected_ids):
-                states[boxes.name_of(object_id)] = _state_of(wait.condition)
+        condition = wait.condition
+        if not condition:
+            continue
+        run = state.graph.origins.run_of(wait.actor)
+        selected_ids = [use.actor for use in selections(wait.ref.id, condition.jobs, run)]
+        for object_id in (wait.ref.id, *selected_ids):
+            # Tuesday's `extract` is missing for Monday's pod, but has not failed because Monday's `extract` did.
+            if condition.outlook == "absent" or _is_of_run(state, object_id, run):
+                states[selectors.name_of(boxes.name_of(object_id), run)] = _state_of(condition)
     return states
 
 
