@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.explain.live.sentences import counted
+from konductor_core.explain.live.sentences import counted, named
 
 if TYPE_CHECKING:
     from koncli.ui.feeds import Feeds
@@ -48,7 +48,9 @@ class Entry(NamedTuple):
         statuses = self.state.snapshot.statuses
         awaited_count = sum(bool(self.state.graph.waiting(status.ref)) for status in statuses)
         so_far = " so far" if self.state.partial else ""
-        return f"{counted(len(statuses), 'object')}{so_far}, {awaited_count or 'none'} with waiters"
+        summary = f"{counted(len(statuses), 'object')}{so_far}, {awaited_count or 'none'} with waiters"
+        hosts = sorted({request.ref.namespace for request in self.state.host_requests if request.is_waiting})
+        return f"{summary}; waits in {named(hosts)}" if hosts else summary
 
 
 class Namespaces:

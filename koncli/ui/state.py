@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from koncli.ui.hosts import HostRequest, host_requests, host_statuses
 from koncli.ui.links import Linker
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
@@ -85,14 +86,20 @@ class State:
     def names(self) -> frozenset[str]:
         """All names that have a page: objects, holders, pods, members, and arrivals, also missing ones."""
         past_names = self.past.names() if self.histories else ()
-        return frozenset(
-            {*self.objects, *self.graph.names(), *past_names, *(part.who.shown for part in self.graph.parts())}
-        )
+        participants = (part.who.shown for part in self.graph.parts())
+        actors_in_hosts = (request.actor for request in self.host_requests)
+        return frozenset({*self.objects, *self.graph.names(), *past_names, *participants, *actors_in_hosts})
+
+    @cached_property
+    def host_requests(self) -> list[HostRequest]:
+        """The waits and leases in the *hosts*: the namespaces that share their locks with this one."""
+        return host_requests(self.graph)
 
     @cached_property
     def objects(self) -> frozenset[str]:
-        """The names of all objects, also of those that are waited for and do not exist."""
-        return frozenset(ref.id for ref in (*self.graph.statuses, *self.graph.absent, *self.histories))
+        """The names of all objects, also those of hosts, and those that are waited for and do not exist."""
+        own_names = (ref.id for ref in (*self.graph.statuses, *self.graph.absent, *self.histories))
+        return frozenset({*own_names, *host_statuses(self.graph)})
 
     @cached_property
     def keys(self) -> Counter[ObjectRef]:

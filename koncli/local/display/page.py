@@ -62,12 +62,13 @@ class RunSource:
         return f"{program} {self._url_option} {rest}" if program == "koncli" else command
 
     def planned(self, namespace: str) -> list[Use]:
-        """Return what the pods of the manifests will do with the objects of a namespace."""
+        """Return what the pods of the manifests will do with a namespace's objects, and the locks it uses elsewhere."""
         uses = []
         for workload in self._pipeline.workloads:
             for step in workload.steps:
                 for ref in step.objects:
-                    if step.verb not in _USE_OF_VERB or ref.namespace != namespace:
+                    is_acquire_in_host = step.verb == "acquire" and workload.ref.namespace == namespace
+                    if step.verb not in _USE_OF_VERB or not (ref.namespace == namespace or is_acquire_in_host):
                         continue
                     # The pod's *run*, such as a date, is the object's key, or decides what a selector means. For a
                     # CronJob, the run is not known in advance.
@@ -75,7 +76,7 @@ class RunSource:
                     if workload.ref.kind == "CronJob" and depends_on_run:
                         continue
                     holder = holder_in(namespace, workload.ref.namespace, workload.ref.name)
-                    uses.append(Use(holder, ref.id, _USE_OF_VERB[step.verb], run=step.run))
+                    uses.append(Use(holder, ref.relative_to(namespace), _USE_OF_VERB[step.verb], run=step.run))
         return uses
 
     def phases(self, namespace: str) -> dict[str, str]:

@@ -66,6 +66,7 @@ def view(state: State, ref: ObjectRef, keys: KeysStatus | None) -> dict[str, Any
         "is_explained": bool(explanation.causes) or not (is_keyed or is_simple_lock),
         "ref": ref,
         "status": status,
+        "in_hosts": _namesakes_in_hosts(state, ref) if ref not in state.graph.refs() else [],
         "glance": status and glance(state, status),
         "fields": [] if status is None else _fields(status),
         "namespaces": status.namespaces if isinstance(status, PermitStatus) else (),
@@ -81,6 +82,11 @@ def view(state: State, ref: ObjectRef, keys: KeysStatus | None) -> dict[str, Any
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
         "events": [(event, _event_details(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
     }
+
+
+def _namesakes_in_hosts(state: State, ref: ObjectRef) -> list[ObjectRef]:
+    """Return the objects with this name in the namespaces that share their locks with this one."""
+    return [other for host in state.graph.hosts if (other := ref._replace(namespace=host.namespace)) in host.refs()]
 
 
 def _fields(status: Status) -> list[tuple[str, str]]:

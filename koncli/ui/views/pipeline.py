@@ -20,6 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.output.tables import phase_of
+from koncli.ui.hosts import host_statuses
 from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
@@ -231,6 +232,8 @@ def _present_uses(state: State, job_of: JobOf) -> Iterator[Use]:
         yield Use(job_of(wait.actor), wait.ref.id, "waits", now=True, run=state.graph.origins.run_of(wait.actor))
     for held in state.graph.leases():
         yield Use(job_of(held.actor), held.ref.id, "holds", now=True)
+    for request in state.host_requests:
+        yield Use(job_of(request.actor), str(request.ref), "waits" if request.is_waiting else "holds", now=True)
     for status in state.snapshot.statuses:
         for name in _participants(status):
             yield Use(job_of(name), status.ref.id, "arrives")
@@ -271,8 +274,9 @@ def _present_states(state: State, present_uses: Collection[Use], job_of: JobOf) 
     statuses = state.snapshot.statuses
     states: States = {}
 
-    # The objects of the namespace.
-    states |= {status.ref.id: (share_of(status).text, phase_of(status)) for status in statuses}
+    # The objects of the namespace, and of those that share their locks with it.
+    status_by_name = host_statuses(state.graph) | {status.ref.id: status for status in statuses}
+    states |= {name: (share_of(status).text, phase_of(status)) for name, status in status_by_name.items()}
 
     # Jobs, by what they do. Work says more about a job than an arrival, and a wait says most.
     expected_jobs = {job_of(missing.shown) for status in statuses for missing in getattr(status, "missing", ())}

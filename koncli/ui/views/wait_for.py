@@ -99,6 +99,7 @@ def running_jobs(state: State, job_of: Callable[[str], str], boxes: JobBoxes) ->
     That a Job without annotations runs is seen only in the conditions of the pods that wait for it.
     """
     waiting_pods = {wait.actor for wait in state.graph.waits()}
+    waiting_pods.update(request.actor for request in state.host_requests if request.is_waiting)
 
     # A pod runs if it has started, has not ended, and waits for nothing.
     jobs = set()
