@@ -33,8 +33,8 @@ def test_a_job_that_arrives_at_a_barrier_and_waits_there_has_an_arrow_each_way()
 
 
 def test_an_arrow_that_passes_other_boxes_stays_in_the_picture():
-    chain = [Use("b", "a", "follows"), Use("c", "b", "follows"), Use("d", "c", "follows")]
-    drawing = draw([*chain, Use("c", "a", "follows"), Use("d", "a", "follows"), Use("d", "b", "follows")], {})
+    links = ("ac", "ad", "bc", "bd", "be", "de")
+    drawing = draw([Use(waiter, awaited, "follows") for awaited, waiter in map(tuple, links)], {})
     heights = [float(y) for line in drawing.lines for y in re.findall(r",([\d.]+)", line.path)]
     assert max(heights) < drawing.height
 
