@@ -47,7 +47,7 @@ function show(top = null) {
     document.title = title;
     if (top === null) {
       const focused = document.activeElement;
-      update(page, next, true);
+      updateChildren(page, next);
       if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
     } else {
       page.replaceChildren(...next.childNodes);
@@ -94,21 +94,38 @@ document.addEventListener("visibilitychange", () => document.hidden ? stop() : s
 
 // ------------------------------------------------------------------ the document
 
-// The name by which an element is found again. Others are told by their place.
-function nameOf(node) {
-  return node.id || node.getAttribute?.("aria-labelledby") || "";
+// The name by which an element is found again among its siblings. Those with the same name are matched in their order.
+function nameOf(element) {
+  const key = element.id || element.dataset.key || element.getAttribute("aria-labelledby");
+  if (key) return `${element.nodeName} #${key}`;
+  const rowHeader = element.nodeName === "TR" && element.querySelector(":scope > th[scope=row]");
+  if (rowHeader) return `TR ${rowHeader.textContent}`;
+  // A link that has the focus must not lead somewhere else after an update.
+  return `${element.nodeName} ${element.getAttribute("href") ?? element.classList[0] ?? ""}`;
 }
 
 // Makes an element like `next`, and keeps what is the same: focus, selection, scrolling and open folds stay.
-function update(element, next, isRoot = false) {
-  for (const { name, value } of isRoot ? [] : [...next.attributes]) {
+function update(element, next) {
+  for (const { name, value } of [...next.attributes]) {
     if (element.getAttribute(name) !== value) element.setAttribute(name, value);
   }
-  for (const { name } of isRoot ? [] : [...element.attributes]) {
+  for (const { name } of [...element.attributes]) {
     if (!next.hasAttribute(name) && name !== "open") element.removeAttribute(name);
   }
-  const known = new Map([...element.children].filter(nameOf).map((child) => [nameOf(child), child]));
-  const wanted = new Set([...next.children].map(nameOf).filter(Boolean));
+  updateChildren(element, next);
+}
+
+function updateChildren(element, next) {
+  const namesakes = new Map();
+  for (const child of element.children) {
+    const name = nameOf(child);
+    if (!namesakes.has(name)) namesakes.set(name, []);
+    namesakes.get(name).push(child);
+  }
+  const kept = new Map([...next.children].map((child) => [child, namesakes.get(nameOf(child))?.shift()]));
+  // What is gone goes first, so that the rest need not move.
+  for (const gone of [...namesakes.values()].flat()) gone.remove();
+
   let at = element.firstChild;
   const remove = () => {
     const rest = at.nextSibling;
@@ -116,21 +133,58 @@ function update(element, next, isRoot = false) {
     at = rest;
   };
   for (const child of [...next.childNodes]) {
-    const name = nameOf(child);
-    const same = name ? known.get(name) : at && !nameOf(at) && at.nodeName === child.nodeName && at;
-    known.delete(name);
-    // What is gone goes first, so that the rest need not move: that would take focus and selection away.
-    while (name && same && at && at !== same && !wanted.has(nameOf(at))) remove();
-    if (!same) {
-      element.insertBefore(child, at);
-    } else {
+    const same = kept.get(child);
+    // The blanks between tags come and go with those tags, and must not take the place of a sentence.
+    while (child instanceof Text && !isBlank(child) && isBlank(at)) remove();
+    if (same) {
+      while (at instanceof Text) remove();
       if (same === at) at = at.nextSibling;
-      else element.insertBefore(same, at);
-      if (child.nodeType === Node.ELEMENT_NODE) update(same, child);
-      else if (same.data !== child.data) same.data = child.data;
+      else move(same, at);
+      update(same, child);
+    } else if (child instanceof Text && at instanceof Text && isBlank(child) === isBlank(at)) {
+      setText(at, child.data);
+      at = at.nextSibling;
+    } else {
+      element.insertBefore(child, at);
     }
   }
   while (at) remove();
+}
+
+function isBlank(node) {
+  return node instanceof Text && !node.data.trim();
+}
+
+// Puts an element before a sibling. The browser would drop the ends of a selection that lie inside the element.
+function move(element, sibling) {
+  const selection = getSelection();
+  const { anchorNode, anchorOffset, focusNode, focusOffset } = selection;
+  const hasAnchor = element.contains(anchorNode);
+  const hasFocus = element.contains(focusNode);
+  sibling.before(element);
+  if (hasAnchor || hasFocus) {
+    const anchor = hasAnchor ? [anchorNode, anchorOffset] : [selection.anchorNode, selection.anchorOffset];
+    const focus = hasFocus ? [focusNode, focusOffset] : [selection.focusNode, selection.focusOffset];
+    selection.setBaseAndExtent(...anchor, ...focus);
+  }
+}
+
+// Replaces only the words that differ, because a selection within replaced text is lost.
+function setText(node, text) {
+  if (node.data === text) return;
+  const before = node.data.split(/\b/);
+  const after = text.split(/\b/);
+  let offset = 0;
+  // The common end is left alone, even if the number of words before it has changed.
+  while (before.length && before.at(-1) === after.at(-1)) {
+    before.pop();
+    after.pop();
+  }
+  for (let index = 0; index < Math.max(before.length, after.length); index++) {
+    const [old, word] = [before[index] ?? "", after[index] ?? ""];
+    if (old !== word) node.replaceData(offset, old.length, word);
+    offset += word.length;
+  }
 }
 
 // Each page has the server's time of its state.
@@ -145,7 +199,7 @@ function tick(root = document) {
   for (const time of root.querySelectorAll("time[data-since], time[data-until]")) {
     const left = time.dataset.until ? time.dataset.until - now : now - time.dataset.since;
     const text = time.dataset.since ? about(Math.max(0, left)) : left > 0 ? `in ${about(left)}` : "due";
-    if (time.textContent !== text) time.textContent = text;
+    setText(time.firstChild, text);
   }
 }
 setInterval(() => tick(), 1000);

@@ -60,6 +60,8 @@ class Lanes(NamedTuple):
     scale: Scale
     rows: list[dict[str, str]]
     """The table of the latest leases, newest first."""
+    row_keys: list[str]
+    """For each row, a text by which the page's script finds that row again after an update."""
     summary: list[tuple[str, str]]
     periods: Sequence[str] = PERIODS
 
@@ -85,8 +87,10 @@ def draw(state: State, ref: ObjectRef, events: Sequence[Event], span_ms: int | N
     bars = {
         name: [_bar(history, lease, scale) for lease in leases] for name, leases in lanes.items() if name in shown_lanes
     }
-    rows = [cells(history, lease) for lease in reversed(history.leases[-ROWS_SHOWN:])]
-    return Lanes(bars, len(lanes) - len(bars), scale, rows, summary(history))
+    latest_leases = history.leases[-ROWS_SHOWN:][::-1]
+    rows = [cells(history, lease) for lease in latest_leases]
+    row_keys = [f"{lease.granted_ms} {lease.key} {lease.holder}" for lease in latest_leases]
+    return Lanes(bars, len(lanes) - len(bars), scale, rows, row_keys, summary(history))
 
 
 def lanes_of(history: LeaseHistory) -> dict[str, list[PastLease]]:
