@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 from koncli.local.display.page import RunSource
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.settings.config import Settings
+from tests.local.running import job, konductor
 from tests.ui.serving import expect
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
-    from tests.local.running import Local
+    from tests.local.running import Local, Manifest
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "etl-pipeline"
 
@@ -68,4 +69,34 @@ def test_the_commands_of_the_page_do_not_show_the_password_of_the_users_own_serv
     assert shown == [
         "koncli --redis-url=redis://team:hush@redis.example mutex unlock orders",
         'koncli --redis-url="${KONDUCTOR_REDIS_URL:?}" mutex unlock orders',
+    ]
+
+
+def test_the_manifests_and_the_pods_of_a_run_give_each_link_one_arrow(local: Local, page: Page) -> None:
+    def step(name: str, script: str = "sleep 600", **annotations: str) -> Manifest:
+        manifest = job(name, script)
+        manifest["metadata"]["labels"] = {"stage": name}
+        prefixed = {f"konductor.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
+        manifest["spec"]["template"]["metadata"] = {"annotations": {**prefixed, "konductor.io/run": "monday"}}
+        return manifest
+
+    run = local.start(
+        konductor("Mutex", "db"),
+        konductor("Once", "setup"),
+        konductor("Barrier", "loaded", expected=1, keyed=True),
+        step("extract", "koncli once run setup -- sleep 600"),
+        step("load", acquire_mutex="db", arrive_barrier="loaded"),
+        step("report", wait_for="job[stage=extract]"),
+        step("publish", wait_for="barrier/loaded"),
+        args=("--ui",),
+    )
+    page.goto(run.wait_for("watch the run at ").split()[-1])
+    expect(page.locator("path.line.now")).to_have_count(4)
+    assert sorted(page.locator("path.line title").all_text_contents()) == [
+        "extract belongs to job[stage=extract]",
+        "extract holds once/setup",
+        "load arrives at barrier/loaded/monday",
+        "load holds mutex/db",
+        "publish waits for barrier/loaded/monday",
+        "report waits for job[stage=extract]",
     ]

@@ -10,14 +10,15 @@ from koncli.ui import PORT
 from koncli.ui.browser import open_browser
 from koncli.ui.server import Server
 from koncli.ui.uses import Use
+from koncli.ui.views.job_boxes import selections
 from konductor_core.client import Konductor
 from konductor_core.errors import InvalidInput
+from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.values.guests import holder_in
-from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
     import contextlib
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterator, Mapping
 
     from koncli.ui.uses import How
     from konductor_core.check.pipeline import Pipeline
@@ -63,21 +64,33 @@ class RunSource:
 
     def planned(self, namespace: str) -> list[Use]:
         """Return what the pods of the manifests will do with a namespace's objects, and the locks it uses elsewhere."""
-        uses = []
+        return [*self._planned_steps(namespace), *self._planned_selections(namespace)]
+
+    def _planned_steps(self, namespace: str) -> Iterator[Use]:
+        """Yield the uses of objects that the manifests name."""
         for workload in self._pipeline.workloads:
             for step in workload.steps:
+                # The steps have a wait for each Job of a selector, but the graph leads those through the selector.
+                if step.verb not in _USE_OF_VERB or isinstance(step.condition, JobSelector):
+                    continue
+                is_own_acquire = step.verb == "acquire" and workload.ref.namespace == namespace
                 for ref in step.objects:
-                    is_acquire_in_host = step.verb == "acquire" and workload.ref.namespace == namespace
-                    if step.verb not in _USE_OF_VERB or not (ref.namespace == namespace or is_acquire_in_host):
+                    if ref.namespace != namespace and not is_own_acquire:
                         continue
-                    # The pod's *run*, such as a date, is the object's key, or decides what a selector means. For a
-                    # CronJob, the run is not known in advance.
-                    depends_on_run = step.run and (ref.key == step.run or is_selector(ref.name))
-                    if workload.ref.kind == "CronJob" and depends_on_run:
+                    # The object's key is the pod's *run*, such as a date. For a CronJob, that is not known in advance.
+                    if workload.ref.kind == "CronJob" and ref.key and ref.key == step.run:
                         continue
                     holder = holder_in(namespace, workload.ref.namespace, workload.ref.name)
-                    uses.append(Use(holder, ref.relative_to(namespace), _USE_OF_VERB[step.verb], run=step.run))
-        return uses
+                    yield Use(holder, ref.relative_to(namespace), _USE_OF_VERB[step.verb])
+
+    def _planned_selections(self, namespace: str) -> Iterator[Use]:
+        """Yield the waits for selectors, and a use from each Job to the selector that matches it."""
+        for waiter, selector, jobs, _count in self._pipeline.selections.waits:
+            is_run_unknown = waiter.ref.kind == "CronJob" and waiter.run
+            if selector.namespace == namespace and not is_run_unknown:
+                holder = holder_in(namespace, waiter.ref.namespace, waiter.ref.name)
+                yield Use(holder, selector.id, "waits", run=waiter.run)
+                yield from selections(selector.id, [job.ref.name for job in jobs], waiter.run)
 
     def phases(self, namespace: str) -> dict[str, str]:
         """Return the phases of the Jobs that have ended, by the name that each has as a holder in `namespace`."""

@@ -214,9 +214,10 @@ def _direction(use: Use) -> tuple[str, str]:
     """Return the source and the target of a use's arrow. The target depends on the source.
 
     A job depends on a lock that it needs. While it holds the lock, the arrow is reversed: the lock, and so its waiters,
-    depend on the holder.
+    depend on the holder. A Once always depends on the job that runs it.
     """
-    if use.how in {"waits", "follows"} or (use.how == "holds" and not use.now):
+    needs_lock = use.how == "holds" and not use.now and not use.object.startswith("once/")
+    if use.how in {"waits", "follows"} or needs_lock:
         return use.object, use.actor
     return use.actor, use.object
 

@@ -13,6 +13,8 @@ from koncli.ui.uses import Use
 from koncli.ui.views.job_boxes import selections
 from koncli.ui.views.job_results import SUPERSEDED
 from konductor_core.explain.live.failed_jobs import awaited_job
+from konductor_core.flows.reading.namespace_snapshots import named_object
+from konductor_core.values.identity import Kind
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
@@ -45,11 +47,18 @@ def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = 
             continue
         shown_workloads.add(workload)
         for name in origin.awaits:
-            # For a keyed object, the pod waits for the key that is named after its run.
-            keyed_name = f"{name}/{origin.run}"
-            yield Use(job_of(pod), keyed_name if keyed_name in state.objects else name, "waits", run=origin.run)
+            yield Use(job_of(pod), _with_default_key(state, name, origin.run), "waits", run=origin.run)
         for wait in origin.waited:
             yield from selections(wait.target, [wait.job], origin.run)
+
+
+def _with_default_key(state: State, name: str, run: str) -> str:
+    """Return `barrier/loaded/monday` for a keyed `barrier/loaded` in the run `monday`, even if that key is unused."""
+    ref = named_object(name, state.namespace)
+    if ref is None or ref.key or not Kind(ref.kind).opens:
+        return name
+    meant_ref = state.graph.defined(ref._replace(key=run))
+    return meant_ref.id if meant_ref else name
 
 
 def present_selections(state: State) -> Iterator[Use]:
