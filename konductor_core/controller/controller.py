@@ -260,7 +260,9 @@ class Controller:
         self.history.event_handlers.append(self.lost_leases.hear)
         self.lease_audit = LeaseAuditor(cache, store, self.lost_leases)
         self.lease_guard = LeaseGuard(cache, store)
-        self.obstacles = ObstacleReporter(cache, api, store, recorder, self.stalls, nodes=self._nodes)
+        self.obstacles = ObstacleReporter(
+            cache, api, store, recorder, self.stalls, nodes=self._nodes, denials=self.scheduling_gates.denials
+        )
         self.idle_reports = IdleWorkReporter(cache, self.attempt_cache.living, store)
         self.named_keys = KeyRenewer(cache, store)  # keeps the keys that pods name, such as a run's, from expiring
         self.open_barriers = OpenBarrierReporter(cache, self.attempt_cache.living, api, store, recorder)
@@ -585,9 +587,10 @@ class Controller:
             for namespace, count in self.lost_leases.still_running().items():
                 self.metrics.without_lease.labels(namespace).set(count)
         self.metrics.condition_waits.clear()
-        waits = self.conditions.waits() if self.leader.leads else None
-        if waits:
-            for series, seconds in longest_waits(self.cache.pods.items, waits, wall_clock_ms()).items():
+        waits = self.conditions.waits() if self.leader.leads else {}
+        denied = self.scheduling_gates.denials.blocked() if self.leader.leads else {}
+        if waits or denied:
+            for series, seconds in longest_waits(self.cache.pods.items, waits, denied, wall_clock_ms()).items():
                 self.metrics.condition_waits.labels(*series).set(seconds)
         return self.metrics.text()
 

@@ -44,8 +44,9 @@ Namespaces:
                                                   controller has seen it; TTL 24 h
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
-                                                  TTL 60 s. The controller keeps this key and the next four alive
+                                                  TTL 60 s. The controller keeps this key and the next five alive
     konductor:{ns}:refused                string  JSON: workloads without pods because of the webhook; TTL 60 s
+    konductor:{ns}:denied                 string  JSON: gated pods whose request is refused; TTL 60 s
     konductor:{ns}:shortages              string  JSON: holds whose next pod lacks room; TTL 60 s
     konductor:{ns}:idle                   string  JSON: suspended Jobs, and finished pods that run on; TTL 60 s
     konductor:{ns}:gated                  string  JSON: pods with unmet conditions of `wait-for`; TTL 60 s
@@ -266,6 +267,11 @@ def origins(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _namespaced(namespace, "obstacles")
+
+
+def denied(namespace: str) -> str:
+    """Return the key of the gated pods whose request is refused."""
+    return _namespaced(namespace, "denied")
 
 
 def refused(namespace: str) -> str:

@@ -113,6 +113,7 @@ CONTROLLERS = (
     "namespaces",
     "obstacles",
     "refused",
+    "denied",
     "shortages",
     "idle",
     "gated",

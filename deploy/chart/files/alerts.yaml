@@ -112,7 +112,7 @@
   for: 2m # a corrected Job may follow
   labels: {severity: warning}
   annotations:
-    summary: "Pods in {{ $labels.namespace }} wait for {{ $labels.kind }} {{ $labels.name }}, which has failed, was deleted before a controller saw its end, or cannot be read"
+    summary: "Pods in {{ $labels.namespace }} wait for {{ $labels.kind }} {{ $labels.name }}, which has failed, was deleted before a controller saw its end, cannot be read, or refuses their request"
     description: "They will not start without your help. koncli explain -n {{ $labels.namespace }} shows the cause."
 - alert: KonductorWaitStalled
   expr: max by (kind, namespace, name) (konductor_wait_for_seconds{state="stalled"})

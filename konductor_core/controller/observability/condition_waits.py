@@ -1,7 +1,8 @@
 """Computes the metric `konductor_wait_for_seconds`: how long pods have waited for what their `wait-for` names.
 
 A pod may rightly wait for hours while the Job `migrate` runs, but not for a Job that has failed, or for a Deployment
-that never gets ready. So each wait gets a `State`, by which the alerts tell these cases apart. Does no I/O.
+that never gets ready. So each wait gets a `State`, by which the alerts tell these cases apart. A gated
+pod whose request is refused counts as a failed wait too. Does no I/O.
 """
 
 from __future__ import annotations
@@ -43,20 +44,29 @@ class Series(NamedTuple):
 
 
 def longest_waits(
-    pods: Mapping[ObjectRef, Pod], waits: Mapping[ObjectRef, Sequence[Unmet]], now_ms: int
+    pods: Mapping[ObjectRef, Pod],
+    waits: Mapping[ObjectRef, Sequence[Unmet]],
+    denied: Mapping[ObjectRef, Sequence[ObjectRef]],
+    now_ms: int,
 ) -> dict[Series, float]:
-    """Return the seconds of the longest wait of each series. `waits` has the unmet conditions of the waiting `pods`."""
+    """Return the seconds of the longest wait of each series.
+
+    `waits` has the unmet conditions of the waiting `pods`. `denied` has the pods whose request is refused, each with
+    the objects of that request, if it has any.
+    """
     chains = _WaitChains(pods, waits)
     longest: dict[Series, float] = {}
-    for pod_ref in waits.keys() & (pods.keys() - chains.optional_pods):
+    for pod_ref in (waits.keys() | denied.keys()) & (pods.keys() - chains.optional_pods):
         pod = pods[pod_ref]
-        for unmet in waits[pod_ref]:
-            if unmet.outlook == "absent":  # that has its own metric and alert
-                continue
-            target = unmet.check.ref
+        # An absent object has its own metric and alert.
+        conditions = [unmet for unmet in waits.get(pod_ref, ()) if unmet.outlook != "absent"]
+        targets = [(unmet.check.ref, _state(unmet, chains)) for unmet in conditions]
+        if pod_ref in denied:
+            targets += [(target, "failed") for target in denied[pod_ref] or [pod_ref]]
+        for target, state in targets:
             name = target.target if target.namespace == pod_ref.namespace else f"{target.namespace}/{target.target}"
             waiter: Literal["app", "batch"] = "batch" if pod.can_fail else "app"
-            series = Series(target.kind, pod_ref.namespace, name, _state(unmet, chains), waiter)
+            series = Series(target.kind, pod_ref.namespace, name, state, waiter)
             longest[series] = max(longest.get(series, 0.0), (now_ms - pod.created_ms) / SECOND)
 
     # Keep the worst and longest series of each namespace.

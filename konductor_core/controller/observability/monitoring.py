@@ -92,8 +92,9 @@ class Metrics:
         self.unscheduled = gauge("konductor_unscheduled_pods", "Pods that wait unscheduled.")
         self.condition_waits = gauge(
             "konductor_wait_for_seconds",
-            "Longest present wait of a pod for a resource in its wait-for. The state is failed, stalled or ordinary. "
-            "The waiter is app if the pod always restarts, and else batch. At most 100 series for each namespace.",
+            "Longest present wait of a pod for a resource in its wait-for, or for one that refuses its request. "
+            "The state is failed, stalled or ordinary. The waiter is app if the pod always restarts, and else batch. "
+            "At most 100 series for each namespace.",
             Series._fields,
         )
         self.without_lease = gauge(

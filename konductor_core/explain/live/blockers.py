@@ -50,7 +50,7 @@ from konductor_core.explain.live.statuses import (
     unmet,
 )
 from konductor_core.explain.live.waits import Held, Wait
-from konductor_core.flows.reading.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Denial, Obstacle
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.values.guests import split_guest
@@ -128,7 +128,8 @@ class Blockers:
         webhook_refusals = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
         expired = unreported_victims(home, past_runs={ref.key for ref in past_failure_refs if ref.key})
         crashed = [Closed(ref) for ref in home.crashed_runners]  # each Once whose last runner cannot start again
-        self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *webhook_refusals, *expired])
+        refusals = [*webhook_refusals, *home.denied_pods]
+        self.add([*home.waits(), *waits_in_hosts, *failed, *holds, *broken, *crashed, *refusals, *expired])
 
     def _index(self, graph: WaitGraph) -> None:
         """Index the waits, obstacles, deadlocks and shortages of room of one namespace."""
@@ -251,7 +252,7 @@ class Blockers:
 
     # --------------------------------------------------------------- what a node needs
 
-    def _needs_of(self, node: Node) -> Iterable[Node]:
+    def _needs_of(self, node: Node) -> Iterable[Node]:  # noqa: PLR0911 - a table
         """Return the nodes on which a node depends directly. Each `_of_…` method answers that for one case."""
         match node:
             case Wait():
@@ -266,6 +267,8 @@ class Blockers:
                 return [*self._of_object(node)]
             case Held():
                 return self._of_holder(self.graphs[node.ref.namespace], node)
+            case Obstacle(denial=Denial() as denial):  # one root for all pods of a workload that have one refusal
+                return [self._root("refused", denial.namespace, f"{denial.workload} {node.text}", node)]
             case Obstacle():
                 return [self._obstacle_root(self._home, node)]
         return ()
@@ -471,7 +474,10 @@ class Blockers:
     def _finished_root(self, namespace: str, pod: FinishedPod) -> Root:
         return self._root("finished", *_namespace_and_name(namespace, pod.name), pod)
 
-    def _obstacle_root(self, namespace: str, obstacle: Obstacle) -> Root:
+    def _obstacle_root(self, namespace: str, obstacle: Obstacle) -> Root | Obstacle:
+        """Return the root of an obstacle. A refused pod is a node before its root, because it is blocked itself."""
+        if obstacle.denial:
+            return obstacle
         kind: RootType
         if obstacle.webhook:
             kind = "webhook"

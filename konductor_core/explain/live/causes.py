@@ -42,7 +42,7 @@ from konductor_core.explain.live.remedies.roots import remedies_of, starting_con
 from konductor_core.explain.live.statuses import resumes_by_itself
 from konductor_core.explain.live.waits import Held, Vanished, Wait
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
-from konductor_core.flows.reading.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Denial, Obstacle
 from konductor_core.flows.reading.shortages import Shortage
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus
 from konductor_core.models.base import Model, count, flag, internal, items, moment
@@ -241,7 +241,10 @@ class Diagnosis:
         waits = [node for node in behind if isinstance(node, Wait)]
         statuses = self._blocked_statuses(behind)
         failed_victims = [node for node in behind if _needs_rerun(node) and node not in evidence]
-        victims = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
+        denials = [node.denial for node in behind if isinstance(node, Obstacle) and node.denial]
+        # The evidence is no victim, except for a refused pod: that is blocked itself.
+        blocked = {node: steps for node, steps in behind.items() if root.type == "refused" or node not in evidence}
+        victims = self._victims(root, blocked)
 
         if root.type == "controller":
             needs_action = True
@@ -260,14 +263,15 @@ class Diagnosis:
         if self._graph.is_local:
             remedies = [*for_local_run(remedies)]
 
+        objects = [name for denial in denials for name in denial.objects] or [ref.relative_to(home) for ref in refs[:1]]
         line = _describe_root(root_graph, root, evidence)
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
-            object=refs[0].relative_to(home) if refs else "",
+            object=objects[0] if objects else "",
             needs_action=needs_action,
             blocks=victims,
-            since_ms=min((wait.since_ms for wait in waits), default=None),
+            since_ms=min([*(wait.since_ms for wait in waits), *(denial.since_ms for denial in denials)], default=None),
             deadline_ms=_first_deadline_ms(statuses),
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
             advice=advice_for(self._graph, waits),
@@ -312,9 +316,13 @@ class Diagnosis:
             elif isinstance(node, FailedJob):
                 pod = node.pod or node.name
                 name = node.origin.group
+            elif isinstance(node, Obstacle) and node.denial:
+                _, pod = split_guest(node.who)
+                pod = holder_in(self._graph.namespace, node.denial.namespace, pod)
+                name = holder_in(self._graph.namespace, node.denial.namespace, node.denial.workload)
             else:
                 continue
-            pods[name][pod] = not isinstance(node, Wait)
+            pods[name][pod] = isinstance(node, FailedWork | FailedJob)
             distance_by_job.setdefault(name, distance)
         stages = {distance: stage for stage, distance in enumerate(sorted(set(distance_by_job.values())), 1)}
         return tuple(
@@ -367,7 +375,7 @@ def _has_failed_in_own_container(evidence: object) -> bool:
     return isinstance(evidence, FailedWork) and bool(evidence.failure and is_own_container(evidence.failure.container))
 
 
-def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noqa: PLR0911 - a table
+def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noqa: C901, PLR0911 - a table
     """Return the sentence of a cause. The class of the first evidence decides its form."""
     if root.type == "controller":
         return sentences.NO_CONTROLLER
@@ -375,6 +383,9 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
     match first:
         case Deadlock():
             return sentences.deadlocked(first)
+        case Obstacle(denial=Denial()):  # its root is named for the workload and the refusal
+            _, pod_name = split_guest(first.who)
+            return f"Pod {sentences.hindered(first._replace(who=pod_name))}"
         case Obstacle():
             return ("" if first.is_workload else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():

@@ -122,7 +122,8 @@ class Chain:
         for wait in waits[:WAITERS_SHOWN]:
             if self._first_visit(wait.holder):
                 self._wait(wait, 1, described=ref)
-        if not waits:
+        has_denied_pods = self.obstacles([obstacle.who for obstacle in self._graph.denied_at(ref)], 1)
+        if not waits and not has_denied_pods:
             self._add(1, "note", f"nothing waits for {ref.id}", object=ref.id)
         elif self._graph.waiting(ref) > WAITERS_SHOWN:
             more = self._graph.waiting(ref) - WAITERS_SHOWN

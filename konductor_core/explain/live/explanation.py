@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.remedies import Remedy
     from konductor_core.explain.live.waits import Wait
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
+    from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.models import PermitStatus
     from konductor_core.values.identity import ObjectRef
 
@@ -180,7 +181,8 @@ def explainable(snapshot: NamespaceSnapshot) -> list[str]:
     """Return all names that can be explained: objects, then pods and holders."""
     graph = WaitGraph(snapshot)
     jobs = {f"job/{failure.job}" for status in snapshot.statuses for failure in failures(status) if failure.job}
-    return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs})]
+    denied_pods = {obstacle.who for obstacle in graph.denied_pods}
+    return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs, *denied_pods})]
 
 
 def explain(snapshot: NamespaceSnapshot, what: str) -> Explanation:
@@ -291,10 +293,12 @@ class _Subject:
         self.failed: list[Node] = []
         """The nodes other than waits whose causes are shown too, such as the name's failures and holds."""
         self._is_replacing = False
+        self._denied_pods: list[Obstacle] = []
         if ref is not None and ref in graph.refs():
             self._explain_object(ref)
         else:
             self._explain_holder(what, ref, may_be_guest=may_be_guest)
+        self.failed += self._denied_pods
 
     def _explain_object(self, ref: ObjectRef) -> None:
         """Explain an object. Of a keyed object, explain the keys in use, those with waiters first."""
@@ -302,10 +306,12 @@ class _Subject:
         refs = [other for other in graph.refs() if ref in {other, other.parent}]
         self.waits = [wait for other in refs for wait in graph.waiting_for(other)]
         self.failed += (Closed(other) for other in refs if _has_ended_work(graph, other))
+        self._denied_pods = graph.denied_at(ref)
         key_refs = [other for other in refs if other.key and _is_in_use(graph, other)]
         key_refs.sort(key=lambda key_ref: not graph.waiting(key_ref))
         for shown_ref in key_refs or [ref]:
             self.chain.object(shown_ref)
+        self.chain.obstacles([obstacle.who for obstacle in self._denied_pods], 0)  # also those that name no shown key
 
     def _explain_holder(self, what: str, ref: ObjectRef | None, *, may_be_guest: bool) -> None:
         """Explain a holder, a pod or a workload. `ref` is set if the name reads as that of a missing object."""
@@ -325,7 +331,9 @@ class _Subject:
             if graph.origins.is_called(pod, what):
                 self.failed.append(Closed(once))
         refused = [obstacle for obstacle in graph.obstacles.values() if obstacle.is_workload and what in obstacle.names]
-        self.chain.obstacles([obstacle.who for obstacle in refused], 0)
+        # A refused request may name a key that does not exist, and so is no object of the graph.
+        self._denied_pods = graph.denied_at(ref) if ref else _denied_pods_called(graph, what)
+        self.chain.obstacles([obstacle.who for obstacle in (*refused, *self._denied_pods)], 0)
         self.failed += refused
         if not holders:
             self._note_holds(what)
@@ -334,8 +342,8 @@ class _Subject:
 
     @property
     def is_waiting(self) -> bool:
-        """True if it has waits, or is a pod that waits, outside the queue, for the pod that it replaces in a hold."""
-        return bool(self.waits) or self._is_replacing
+        """True if it has waits, also outside the queue: of a refused pod, or of one that replaces another in a hold."""
+        return bool(self.waits or self._denied_pods) or self._is_replacing
 
     def _note_failed_runs(self, holder: str) -> None:
         """Note the earlier failures of each Once that a holder runs. Without them, a retry would look healthy."""
@@ -439,6 +447,15 @@ class _Subject:
             self.failed.append(FailedWork(awaited_ref, pod))
         if parts:
             self.chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
+
+
+def _denied_pods_called(graph: WaitGraph, what: str) -> list[Obstacle]:
+    """Return the refused pods that a name means. One of a guest may be named without its `@`, as in `team-a/load`."""
+    return [
+        obstacle
+        for obstacle in graph.denied_pods
+        if any(graph.origins.is_called(obstacle.who, name) for name in (what, f"@{what}"))
+    ]
 
 
 def _hint(graph: WaitGraph, what: str, kubectl_command: str) -> str:

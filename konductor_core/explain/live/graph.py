@@ -134,6 +134,11 @@ class WaitGraph:
         return FailedJobs(self._snapshot, self.defined, self.is_closed)
 
     @cached_property
+    def denied_pods(self) -> list[Obstacle]:
+        """The obstacles of the gated pods whose request is refused."""
+        return [obstacle for obstacle in self.obstacles.values() if obstacle.denial]
+
+    @cached_property
     def unfinished_work(self) -> dict[str, Origin]:
         """The origins of the live pods, and of the last pod of each Job that may yet try again, by the pod's name."""
         live_pods = {pod: origin for pod, origin in self.origins.pods.items() if origin.is_live}
@@ -524,6 +529,14 @@ class WaitGraph:
             obstacle
             for obstacle in self.obstacles.values()
             if obstacle.who in needed_ids or ref.parent.id in obstacle.pending_arrivals
+        ]
+
+    def denied_at(self, ref: ObjectRef) -> list[Obstacle]:
+        """Return the gated pods whose refused request names an object, or one of its keys."""
+        return [
+            obstacle
+            for obstacle in self.denied_pods
+            if obstacle.denial and any(f"{name}/".startswith(f"{ref.id}/") for name in obstacle.denial.objects)
         ]
 
     def vanished(self, held: Held) -> Vanished | None:

@@ -24,6 +24,7 @@ RootType = Literal[
     "node",
     "quota",
     "webhook",
+    "refused",
     "start",
     "absent",
     "paused",

@@ -105,6 +105,7 @@ def overview_of(graph: WaitGraph) -> Overview:
     pods = {wait.actor if wait.pod else "" for wait in graph.waits()}
     for host in graph.hosts:
         pods |= {wait.pod for wait in host.waits() if wait.namespace == namespace}
+    pods |= {obstacle.who for obstacle in graph.denied_pods}
     diagnosis = Diagnosis(graph)
     return Overview(
         namespace=namespace,

@@ -328,6 +328,8 @@ def hindered(obstacle: Obstacle) -> str:
     """Describe why a pod cannot start, or a Job cannot create its pods: `job/load cannot create its pods: …`."""
     if obstacle.node:
         return f"{obstacle.who} is on node {obstacle.node}, which is not ready: it may be dead, or cut off and at work"
+    if obstacle.denial:
+        return f"{obstacle.who} stays gated: it {obstacle.text}"
     cause = {
         "": "",
         "refuses": "Konductor's webhook refuses them: ",

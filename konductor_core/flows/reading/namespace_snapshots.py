@@ -26,7 +26,7 @@ from konductor_core.flows.protocol.objects import events, list_objects
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.reading import gated_pods, idle, origins, shortages
 from konductor_core.flows.reading.idle import IdleWork
-from konductor_core.flows.reading.obstacles import Obstacle, parse, read_refused
+from konductor_core.flows.reading.obstacles import Obstacle, parse, read_denied, read_refused
 from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
 from konductor_core.models import BarrierStatus, GateStatus, MutexStatus, PermitStatus, WaitGroupStatus
 from konductor_core.storage import keys as layout
@@ -407,6 +407,7 @@ def read_wait_notes(namespace: str) -> Flow[WaitNotes]:
     gated = yield from gated_pods.read(namespace)
     obstacles = parse(reply["obstacles"])
     obstacles += yield from read_refused(namespace)
+    obstacles += yield from read_denied(namespace)
     return WaitNotes(int(reply["now"]), waiters, listeners, obstacles, hold_shortages, idle_work, gated)
 
 

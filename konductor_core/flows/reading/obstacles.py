@@ -9,7 +9,7 @@ A *guest* is a namespace that uses the locks of another namespace.
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from konductor_core.errors import Unreadable
 from konductor_core.flows.protocol.steps import Command, Flow
@@ -23,18 +23,48 @@ from konductor_core.values.texts import shortened
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-__all__ = ["UNREADY", "Obstacle", "parse", "printable", "publish", "read_refused"]
+__all__ = [
+    "UNREADY",
+    "Denial",
+    "Obstacle",
+    "parse",
+    "printable",
+    "publish",
+    "read_denied",
+    "read_refused",
+    "valid_time_ms",
+]
 
 MOST: Final = 100
 """The most entries of a list in a note."""
+MAX_DENIED_PODS: Final = 1_000
+"""The most pods in the note of denials. It is more than `MOST`, because one Job may have many gated pods."""
 MAX_TEXT_LENGTH: Final = 300
 """The most characters of a text in a note."""
 UNREADY: Final = "its node is not ready: "
 """The beginning of the text of a pod whose node is not ready. The node's name follows: no stored field has it."""
 
 
+class Denial(NamedTuple):
+    """The facts about a pod that keeps its scheduling gate because a request for it is refused.
+
+    Such a pod stands in no queue, so no object lists it as a waiter.
+    """
+
+    namespace: str
+    """The pod's own namespace."""
+    workload: str
+    """The name of the pod's CronJob or other workload, or the pod's own."""
+    since_ms: int
+    """When the pod was created."""
+    objects: tuple[str, ...] = ()
+    """The objects of the request that are in the note's namespace, such as `semaphore/gpus`."""
+    remedy: str = ""
+    """What would end the refusal, as text for users."""
+
+
 class Obstacle(NamedTuple):
-    """A pod that cannot start or whose node is not ready, or a workload whose pods are refused."""
+    """A pod that cannot start, is refused or whose node is not ready, or a workload whose pods are refused."""
 
     who: str
     """The name of the pod, or `KIND/NAME` of the workload."""
@@ -46,6 +76,8 @@ class Obstacle(NamedTuple):
     """The pods that free some of the ResourceQuota when they end."""
     webhook: Literal["", "refuses", "is-down"] = ""
     """What Konductor's webhook does, if the webhook rather than a quota keeps the pods from being created."""
+    denial: Denial | None = None
+    """Set for a gated pod whose request is refused."""
 
     @property
     def is_workload(self) -> bool:
@@ -76,16 +108,27 @@ class Obstacle(NamedTuple):
 
 def publish(namespace: str, obstacles: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
-    obstacles = [obstacle._replace(text=shortened(obstacle.text, MAX_TEXT_LENGTH)) for obstacle in obstacles[:MOST]]
-    # The webhook's refusals have their own key. A row of `obstacles` has exactly four columns, and the previous
-    # release's koncli blames a quota for each workload there.
+    obstacles = [obstacle._replace(text=shortened(obstacle.text, MAX_TEXT_LENGTH)) for obstacle in obstacles]
+    denial_rows = [
+        {"who": obstacle.who, "text": obstacle.text, **obstacle.denial._asdict()}
+        for obstacle in obstacles
+        if obstacle.denial
+    ]
+    obstacles = [obstacle for obstacle in obstacles if not obstacle.denial][:MOST]
+    # Denials and the webhook's refusals have their own keys. A row of `obstacles` has exactly four columns, and the
+    # previous release's koncli blames a quota for each workload there.
     obstacle_rows = [
         (obstacle.who, obstacle.text, obstacle.pending_arrivals, obstacle.others)
         for obstacle in obstacles
         if not obstacle.webhook
     ]
     refusal_rows = [_stored_refusal(obstacle) for obstacle in obstacles if obstacle.webhook]
-    for key, note in ((layout.obstacles(namespace), obstacle_rows), (layout.refused(namespace), refusal_rows)):
+    notes = (
+        (layout.obstacles(namespace), obstacle_rows),
+        (layout.refused(namespace), refusal_rows),
+        (layout.denied(namespace), denial_rows[:MAX_DENIED_PODS]),
+    )
+    for key, note in notes:
         yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
 
 
@@ -123,6 +166,32 @@ def read_refused(namespace: str) -> Flow[tuple[Obstacle, ...]]:
         return ()
 
 
+def read_denied(namespace: str) -> Flow[tuple[Obstacle, ...]]:
+    """Read the gated pods whose request is refused.
+
+    Any pod may write to the note's key, so a malformed note counts as none.
+    """
+    try:
+        stored = yield Command(("GET", layout.denied(namespace)))
+    except Unreadable:
+        return ()
+    try:
+        return tuple(_denied_pod(row) for row in json.loads(stored or "[]")[:MAX_DENIED_PODS])
+    except MISREAD:
+        return ()
+
+
+def _denied_pod(row: dict[str, Any]) -> Obstacle:
+    denial = Denial(
+        namespace=printable(row["namespace"]),
+        workload=printable(row["workload"]),
+        since_ms=valid_time_ms(row["since_ms"]),
+        objects=tuple(map(printable, row["objects"])),
+        remedy=printable(row["remedy"]),
+    )
+    return Obstacle(printable(row["who"]), printable(row["text"]), denial=denial)
+
+
 def parse(stored: str) -> tuple[Obstacle, ...]:
     """Return the obstacles in the stored note. Return none if the note is empty or malformed."""
     try:
@@ -140,3 +209,8 @@ def printable(text: object) -> str:
     """Return a value as one short line without control characters. Any pod may have written the value."""
     line = str(text)[:MAX_TEXT_LENGTH]
     return line if line.isprintable() else "".join(char if char.isprintable() else " " for char in line)
+
+
+def valid_time_ms(ms: int) -> int:
+    """Return a time, or 0 for a number that no date can show."""
+    return int(ms) if 0 < ms < 2**42 else 0

@@ -25,9 +25,18 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.pods.reporting.obstacles.denials import RefusedStep, remedy_for
 from konductor_core.controller.pods.stopping.start_timeout import judge_with_events
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
+from konductor_core.errors import (
+    Denied,
+    InvalidInput,
+    KonductorError,
+    LeaseLost,
+    NotShared,
+    Superseded,
+    Unavailable,
+)
 from konductor_core.flows.acquisition import binding, parked
 from konductor_core.flows.acquisition.refusals import evicted
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
@@ -44,6 +53,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.reporting.obstacles.denials import DenialTracker
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.flows.acquisition.parked import ParkedState
@@ -129,10 +139,12 @@ class ParkedRequestManager:
         on_news: Callable[[ObjectRef], None],
         *,
         nodes: UnreadyNodes,
+        denials: DenialTracker,
     ) -> None:
         self._cache = cache
         self._api = api
         self._nodes = nodes
+        self._denials = denials
         self._store = store
         self._recorder = recorder
         self._on_news = on_news
@@ -254,7 +266,13 @@ class ParkedRequestManager:
 
     def _add(self, pod: Pod) -> None:
         """Start to look after a pod, if it needs a parked request."""
-        if parked_pod := _parked_pod_for(pod, self._cache.installation):
+        try:
+            parked_pod = _parked_pod_for(pod, self._cache.installation)
+        except InvalidInput as error:
+            log.warning("%s: cannot be scheduled: %s", pod.key, error)
+            self._denials.note_malformed(pod, error)
+            return
+        if parked_pod:
             self._parked_pods[parked_pod.namespace][pod.uid] = parked_pod
             self._asks_in[pod.uid] = parked_pod.namespace
             self._queue.add(parked_pod.namespace)
@@ -323,6 +341,7 @@ class ParkedRequestManager:
             code, eviction = await self._store.run(parked.ask(parked_pod.request))
         except NotShared as error:
             parked_pod.due_at = self._now() + TOGETHER
+            self._note_denial(parked_pod, error)
             await self._emit_once(
                 parked_pod, "AcquireFailed", f"cannot acquire {parked_pod.request.what}: {error}; {error.hint}"
             )
@@ -334,11 +353,13 @@ class ParkedRequestManager:
             return
         except KonductorError as error:
             parked_pod.due_at = self._now() + REFUSED
+            self._note_denial(parked_pod, error)
             # Waiting may never end a denial, such as that at the limit of keys.
             remedy = f"; {error.hint}" if isinstance(error, Denied) and error.hint else ""
             message = f"cannot acquire {parked_pod.request.what}: {error}{remedy}"
             await self._emit_once(parked_pod, "AcquireFailed", message)
             return
+        self._denials.clear(parked_pod.pod.key, "acquire")
         if code in {Code.QUEUED, Code.ABSENT}:
             # A request for an object that does not exist (`ABSENT`) also waits, until the object is created.
             # The heartbeat is due at once, because only its reply shows whether the queue has granted the request.
@@ -351,6 +372,17 @@ class ParkedRequestManager:
         else:  # another request with the same holder name is first
             parked_pod.due_at = self._now() + SAME_HOLDER
 
+    def _note_denial(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
+        """Record why a pod that stands in no queue stays gated."""
+        refusal = RefusedStep(
+            "acquire",
+            f"cannot acquire {parked_pod.request.what}: {error}",
+            tuple(parked_pod.pod.acquires),
+            remedy_for(error, "acquire"),
+            is_intended=isinstance(error, Superseded),
+        )
+        self._denials.note(parked_pod.pod, refusal)
+
     async def _give_back(self, parked_pod: _ParkedPod, eviction: Eviction) -> None:
         """Return a gated pod's grant, because Redis has evicted keys. The pod asks again later."""
         await self._store.run(parked.cancel(parked_pod.request, "cancelled"))
@@ -358,6 +390,7 @@ class ParkedRequestManager:
         parked_pod.is_ready = True
         parked_pod.due_at = self._now() + REFUSED
         error = evicted(parked_pod.request.what, eviction)
+        self._note_denial(parked_pod, error)
         await self._emit_once(parked_pod, "AcquireFailed", f"{error}; {error.hint}")
 
     async def _give_up(self, parked_pod: _ParkedPod, error: KonductorError) -> None:
@@ -373,6 +406,8 @@ class ParkedRequestManager:
                 parked_pod.state, parked_pod.due_at = Code.SUPERSEDED, inf
             else:  # the pod always restarts, so ask again, as a restarted acquire container would
                 parked_pod.due_at = self._now() + REFUSED
+                self._note_denial(parked_pod, error)
+                return  # a check of its scheduling gate would make it ask again at once
         self._on_news(parked_pod.pod.key)
 
     async def _send_heartbeats(self, namespace: str, parked_pods: list[_ParkedPod]) -> None:
@@ -476,33 +511,32 @@ class ParkedRequestManager:
 
 
 def _parked_pod_for(pod: Pod, installation: str) -> _ParkedPod | None:
-    """Return a pod with its request; None if it acquires nothing before it is scheduled, or has run already."""
+    """Return a pod with its request; None if it acquires nothing before it is scheduled, or has run already.
+
+    Raises `InvalidInput`.
+    """
     # A pod without a sidecar (`is_bound`) needs the request until its scheduling gate is removed. A pod with a sidecar
     # needs it if its plan is that the controller queues for it.
     needs_request = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
     if not needs_request or pod.phase not in {"", "Pending"} or not pod.is_active:
         return None
     requested, home = pod.requested, pod.key.namespace
-    try:
-        # With `hold-until`, the lock belongs to the pod's Job or pipeline, under a holder name of its own.
-        hold_holder = requested.hold_holder(pod.job, pod.job_uid)
-        request = parked.request_for(
-            tuple(keys_of(acquire.ref(home)) for acquire in requested.acquires),
-            tuple(acquire.permits for acquire in requested.acquires),
-            holder_in(pod.lock_namespace, home, hold_holder or requested.holder_of(pod.key.name, pod.uid)),
-            pod=pod.key.name,
-            uid=pod.uid,
-            ttl_ms=UNBOUND_TTL if pod.is_bound else requested.ttl_ms,
-            priority=requested.priority,
-            # The stamp tells a mutex with `onConflict` which of two Jobs is newer.
-            job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
-            is_hold=bool(hold_holder),
-            role=pod.role,
-            installation=installation,
-        )
-    except InvalidInput as error:
-        log.warning("%s: cannot be scheduled: %s", pod.key, error)
-        return None
+    # With `hold-until`, the lock belongs to the pod's Job or pipeline, under a holder name of its own.
+    hold_holder = requested.hold_holder(pod.job, pod.job_uid)
+    request = parked.request_for(
+        tuple(keys_of(acquire.ref(home)) for acquire in requested.acquires),
+        tuple(acquire.permits for acquire in requested.acquires),
+        holder_in(pod.lock_namespace, home, hold_holder or requested.holder_of(pod.key.name, pod.uid)),
+        pod=pod.key.name,
+        uid=pod.uid,
+        ttl_ms=UNBOUND_TTL if pod.is_bound else requested.ttl_ms,
+        priority=requested.priority,
+        # The stamp tells a mutex with `onConflict` which of two Jobs is newer.
+        job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
+        is_hold=bool(hold_holder),
+        role=pod.role,
+        installation=installation,
+    )
     creation_order = pod.created_ms, len(pod.version), pod.version
     return _ParkedPod(pod, request, creation_order, is_ready=not (requested.conditions or requested.waits))
 

@@ -32,11 +32,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.clock import wall_clock_ms
+from konductor_core.controller.pods.reporting.obstacles.denials import DenialTracker, RefusedStep, remedy_for
 from konductor_core.controller.pods.stopping.stopping import fail_gated_pod
 from konductor_core.controller.pods.waiting.parked_requests import BOUND, TAKEN, ParkedRequestManager
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.errors import InvalidInput
+from konductor_core.errors import Denied, InvalidInput, Unreadable
 from konductor_core.flows.maintenance import gated_waiters
 from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
@@ -159,7 +160,10 @@ class SchedulingGateController:
         """True while this replica is the active one."""
         self._conditions = conditions
         conditions.event_handlers.append(self._enqueue)
-        self.permits = ParkedRequestManager(cache, api, store, recorder, self._queue.add, nodes=nodes)
+        self.denials = DenialTracker(cache)
+        self.permits = ParkedRequestManager(
+            cache, api, store, recorder, self._queue.add, nodes=nodes, denials=self.denials
+        )
         self.binding: list[Callable[[Pod, Sequence[BoundLease]], None]] = []
         """Handlers that get a pod without a sidecar and its bound leases, before its scheduling gate is removed."""
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
@@ -184,6 +188,9 @@ class SchedulingGateController:
         """Remove the scheduling gates of pods that need Redis, until cancelled. For the active replica only."""
         for ref, pod in self._waiting.items():
             pod.is_inherited = pod.first_seen.is_bound
+            # Another leader may have got the pod past a step that was refused when this replica last led.
+            self.denials.clear(ref, "wait")
+            self.denials.clear(ref, "acquire")
             self._queue.add(ref)
         self._leads = True
         try:
@@ -251,7 +258,9 @@ class SchedulingGateController:
             steps = Plan.of(pod.parsed_annotations, is_gated=True).scheduling_gate
         except InvalidInput as error:
             log.warning("%s: cannot be scheduled: %s", ref, error)
+            self.denials.note_malformed(pod, error)
             return
+        self.denials.clear(ref, "annotations")
         self._waiting[ref] = _WaitingPod(pod.uid, pod, steps)
         self._enqueue(ref)
         if steps.in_redis and steps.conditions:
@@ -346,10 +355,23 @@ class SchedulingGateController:
     async def _closed_latches(self, ref: ObjectRef, pod: _WaitingPod) -> list[_PendingWait]:
         """Return a wait for each latch that is not open for the pod, and count the pod as a waiter there."""
         closed = []
+        refusals = []
         for wait in pod.scheduling_gate.waits:
-            target = await self._store.resolve(wait.ref(ref.namespace), pod.first_seen.requested.run)
-            if not await self._is_open(ref, pod, target):
-                closed.append(_PendingWait(target, f"{target.id}, which has not opened", wait.timeout_ms))
+            target = wait.ref(ref.namespace)
+            try:
+                target = await self._store.resolve(target, pod.first_seen.requested.run)
+                if await self._is_open(ref, pod, target):
+                    continue
+            except (Denied, InvalidInput, Unreadable) as error:  # as for a keyed barrier, if the pod has no run
+                pod.counted_at.discard(target)
+                text = f"cannot wait for {target.id}: {error}"
+                refusals.append(RefusedStep("wait", text, (target,), remedy_for(error, "wait")))
+            closed.append(_PendingWait(target, f"{target.id}, which has not opened", wait.timeout_ms))
+        if refusals:
+            self.denials.note(pod.first_seen, refusals[0])
+            await self._emit_once(ref, pod, "WaitBlocked", refusals[0].text)
+        else:
+            self.denials.clear(ref, "wait")
         return closed
 
     async def _is_open(self, ref: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
@@ -442,8 +464,11 @@ class SchedulingGateController:
         except ApiError as error:
             if error.is_refusal:
                 self.permits.note_refusal(pod.uid)
-                message = f"has finished waiting, but the API server refuses to remove its scheduling gate: {error}"
-                await self._emit_once(ref, pod, "GateRemovalRefused", message)
+                # Only the Event quotes the API server, because the guests of a shared namespace can read its obstacles.
+                text = "has finished waiting, but the API server refuses to remove its scheduling gate"
+                remedy = "remove the cause that its Event GateRemovalRefused quotes"
+                self.denials.note(pod.first_seen, RefusedStep("removal", text, remedy=remedy))
+                await self._emit_once(ref, pod, "GateRemovalRefused", f"{text}: {error}")
             raise
         self._cache.pods.put_reply(ref, Pod.of(body), earlier=cached_pod)
         return True

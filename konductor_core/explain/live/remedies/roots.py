@@ -42,7 +42,7 @@ from konductor_core.models import (
     WaitGroupStatus,
 )
 from konductor_core.models.failures import command_line
-from konductor_core.values.guests import holder_in
+from konductor_core.values.guests import holder_in, split_guest
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.deadlock import Deadlock
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.nodes import Node, Root
-    from konductor_core.flows.reading.obstacles import Obstacle
+    from konductor_core.flows.reading.obstacles import Denial, Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import Origin
@@ -61,7 +61,7 @@ __all__ = ["making_room", "remedies_of", "starting_controller"]
 _SUSPEND: Final = """-p '{"spec":{"suspend":true}}'"""
 
 
-def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: Iterable[Node]) -> Iterator[Remedy]:  # noqa: C901 - a table
+def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: Iterable[Node]) -> Iterator[Remedy]:  # noqa: C901, PLR0912 - a table
     """Yield the remedies of a root. `behind` are the nodes of the dependency graph that it blocks.
 
     The class of the first `evidence` depends on the root's type. `Blockers` records it.
@@ -79,6 +79,8 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_quota(namespace, first.who)
         case "webhook":
             yield from _of_webhook(namespace, first)
+        case "refused":
+            yield from _of_denial(graph, first.who, first.denial)
         case "vanished":
             yield from releasing_by_force([first.held])
         case "room":
@@ -150,6 +152,15 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
     if obstacle.who.startswith("deployment/"):  # only the newest ReplicaSet gets the annotation
         text += ". During a rollout, annotate the old ReplicaSet too"
     yield Remedy(text, command and f'{command} --overwrite retried-at="$(date +%s)"', is_partial=True)
+
+
+def _of_denial(graph: WaitGraph, who: str, denial: Denial) -> Iterator[Remedy]:
+    """Yield the remedies for a gated pod whose request is refused. Either the request or its object may be wrong."""
+    _, pod = split_guest(who)
+    yield Remedy(f"see the Events of pod {pod}", kubectl(denial.namespace, "describe", "pod", pod), "inspect")
+    origin = graph.origins.pods.get(holder_in(graph.namespace, denial.namespace, pod))
+    correction = f"to change the pod's annotations, {_correcting_template(graph, origin)}"
+    yield Remedy(f"{denial.remedy}; {correction}" if denial.remedy else correction)
 
 
 def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:

@@ -32,7 +32,7 @@ async def waiting_release(world, wait_for):
 def reports(world):
     """Return the pod's last Event, the text of `explain`, and the states in the metric of the alerts."""
     (note,) = world.k.driver.run(gated_pods.read("etl"))
-    waits = longest_waits(world.cache.pods.items, {ObjectRef("Pod", "etl", "p"): note.unmet}, wall_clock_ms())
+    waits = longest_waits(world.cache.pods.items, {ObjectRef("Pod", "etl", "p"): note.unmet}, {}, wall_clock_ms())
     return world.events()[-1], str(world.k.explain("p").to_dict()), [series.state for series in waits]
 
 

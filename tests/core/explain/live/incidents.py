@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
-from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
+from konductor_core.flows.reading.obstacles import UNREADY, Denial, Obstacle
 from konductor_core.models import BarrierSpec, Failure, SemaphoreSpec
 from konductor_core.models.failures import failure_facts
 from konductor_core.models.objects import Missing
@@ -55,6 +55,7 @@ PAUSED = replace(permits(Kind.SEMAPHORE, "db", (), (GUEST,), spec=SemaphoreSpec(
 VICTIMS = [failure(pod, "barrier/transformed/tonight", 6) for pod in LOADS]
 GAVE_UP = failure(TRANSFORM, "barrier/extracted/tonight", 3)
 SHARD = "Job extract-29971863, index 2, failed: container main exited with code 7"
+DENIAL = Denial("etl", "extract", NOW, ("mutex/m",), "name a key")
 RERUN = "koncli rerun --run tonight -n etl"
 INCIDENTS = {
     "failed shard": (night(stage("extracted", [EXTRACT], [TRANSFORM], [failure(EXTRACT)])), WAITING, SHARD, RERUN),
@@ -104,6 +105,12 @@ INCIDENTS = {
         WAITING,
         f"Pod {EXTRACT} cannot start: ErrImagePull",
         "create what the pod lacks, or correct its template and replace its Job",
+    ),
+    "refused shard": (
+        night(obstacles=(Obstacle(EXTRACT, "cannot acquire mutex/m: no key", denial=DENIAL),)),
+        (EXTRACT, *WAITING),
+        f"Pod {EXTRACT} stays gated: it cannot acquire mutex/m: no key",
+        "name a key; to change the pod's annotations, correct its template and replace its Job",
     ),
     "dead node": (
         night(EXTRACTED, queued("table", "far", EXTRACT), obstacles=(Obstacle("far", f"{UNREADY}node-2"),)),

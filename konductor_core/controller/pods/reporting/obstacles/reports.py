@@ -1,7 +1,7 @@
 """Publishes the obstacles of each namespace for `koncli explain`, and reports deadlocks that a quota causes.
 
-An *obstacle* is a pod that cannot start, a pod whose node is not ready, or a workload whose pods are refused. Waiters
-may depend on it, but Redis does not show it.
+An *obstacle* is a pod that cannot start, a pod whose node is not ready, a gated pod whose request is refused, or a
+workload whose pods are refused. Waiters may depend on it, but Redis does not show it.
 
 The obstacles of a namespace are written to Redis together, as its *note*.
 """
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.pods.reporting.obstacles.denials import DenialTracker
     from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.flows.reading.obstacles import Obstacle
@@ -53,6 +54,7 @@ class ObstacleReporter:
         stalls: StallDetector,
         *,
         nodes: UnreadyNodes,
+        denials: DenialTracker,
     ) -> None:
         self._cache = cache
         self._store = store
@@ -64,11 +66,13 @@ class ObstacleReporter:
         self._workloads = RefusedWorkloadWatcher(cache, api, stalls, self._on_refusal)
         self._shortages = ShortageDetector(cache, api, store, recorder, stalls, jobs=self._workloads)
         self._stranded = StrandedPodWatcher(cache, nodes, self._queue.add)
+        self._denials = denials
+        denials.event_handlers.append(self._queue.add)
         self._notes = NotePublisher(self._write, spacing=0.0, longest=0.0)  # the checks set the pace
 
     async def run(self) -> None:
         """Check until cancelled."""
-        for namespace in self._stuck_pods.namespaces:
+        for namespace in (*self._stuck_pods.namespaces, *self._denials.namespaces):
             self._queue.add(namespace)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._workloads.run())
@@ -87,6 +91,7 @@ class ObstacleReporter:
         stuck_pods = await self._stuck_pods.check(namespace)
         refused_workloads = await self._workloads.check(namespace)
         namespace_obstacles = [*refused_workloads, *stuck_pods, *self._stranded.check(namespace)]
+        namespace_obstacles += self._denials.obstacles(namespace)
         self._notes.put(namespace, "all", namespace_obstacles or None)  # the note has a single entry
         if namespace_obstacles or self._workloads.concerns(namespace):
             return CHECK_INTERVAL_S
