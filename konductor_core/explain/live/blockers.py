@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
+from konductor_core.explain.live.crashing_pods import CrashingPod, crashed_holders, crashing_by_alias
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
 from konductor_core.explain.live.failed_jobs import FailedJob
 from konductor_core.explain.live.failure_nodes import (
@@ -82,7 +83,7 @@ _ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
 
 Evidence: TypeAlias = (
     "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Vanished | Held | Closed | Unmet"
-    " | FailedJob | str"
+    " | FailedJob | CrashingPod | str"
 )
 
 
@@ -107,6 +108,8 @@ class Blockers:
         """The waits by namespace and each name under which a barrier may count the waiter, such as its Job's."""
         self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
         """The obstacles by namespace and name, each with the namespace of the graph that lists it."""
+        self._crashing = {namespace: crashing_by_alias(graph) for namespace, graph in self.graphs.items()}
+        """The pods that keep crashing, by namespace and then by each name under which a barrier may count them."""
         self._needs_cache: dict[Node, list[Node]] = {}
         """What nodes need, as far as the `FailureTracer` has asked, whether or not they are in the graph."""
         self._deadlocked: dict[Wait, Root] = {}
@@ -267,6 +270,8 @@ class Blockers:
                 return [*self._of_object(node)]
             case Held():
                 return self._of_holder(self.graphs[node.ref.namespace], node)
+            case CrashingPod():  # one root for all pods of a workload
+                return [self._root("crashing", node.namespace, node.origin.name, node)]
             case Obstacle(denial=Denial() as denial):  # one root for all pods of a workload that have one refusal
                 return [self._root("refused", denial.namespace, f"{denial.workload} {node.text}", node)]
             case Obstacle():
@@ -422,7 +427,9 @@ class Blockers:
         waits: list[Wait] = []
         for name in sorted(names):
             waits += [wait for wait in self._waits_by_name.get(name, ()) if wait.ref != held.ref]
-        return [*waits, *self._of_hold(held)]
+        # A program may exit because its wait has timed out, so a pod's waits say more than its crashes.
+        crashes = [pod for pod in crashed_holders(graph, held) if pod.keeps_crashing(graph.now_ms) and not waits]
+        return [*waits, *crashes, *self._of_hold(held)]
 
     def _of_hold(self, held: Held) -> list[Node]:
         """Return what keeps a hold from ending: its failed steps, and the barrier that ends it.
@@ -458,7 +465,8 @@ class Blockers:
         waits: list[Node] = [wait for name in full_names for wait in self._waits_by_alias.get(name, ())]
         if waits or namespace not in self.graphs:
             return waits
-        return [*awaiting_retry(self.graphs[namespace], names)]
+        crashes = [pod for name in names for pod in self._crashing[namespace].get(name, ())]
+        return [*crashes, *awaiting_retry(self.graphs[namespace], names)]
 
     def _obstacle_roots(self, full_names: Iterable[tuple[str, str]]) -> list[Node]:
         """Return a root for each obstacle of some pods or Jobs, which are given by namespace and name."""

@@ -31,11 +31,13 @@ from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import Blockers, distances
+from konductor_core.explain.live.crashing_pods import CrashingPod, crashed_holders
 from konductor_core.explain.live.deadlock import Deadlock
 from konductor_core.explain.live.failed_jobs import FailedJob
 from konductor_core.explain.live.nodes import Closed, FailedWork, Root, RootType
 from konductor_core.explain.live.remedies import Remedy
 from konductor_core.explain.live.remedies.conditions import advice_for, meeting
+from konductor_core.explain.live.remedies.crashes import advice_on_crashes
 from konductor_core.explain.live.remedies.failed_work import ending_waits, recovery, without_waiters
 from konductor_core.explain.live.remedies.remedy import for_local_run
 from konductor_core.explain.live.remedies.roots import remedies_of, starting_controller
@@ -236,8 +238,8 @@ class Diagnosis:
 
         # Walk back from the root to everything that it blocks.
         behind = distances([root], blockers.blocks)
-        # Roots, obstacles and failed Jobs refer to none of Konductor's objects. All other nodes do.
-        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | FailedJob)]
+        # Roots, obstacles, crashes and failed Jobs refer to none of Konductor's objects. All other nodes do.
+        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | CrashingPod | FailedJob)]
         waits = [node for node in behind if isinstance(node, Wait)]
         statuses = self._blocked_statuses(behind)
         failed_victims = [node for node in behind if _needs_rerun(node) and node not in evidence]
@@ -274,7 +276,7 @@ class Diagnosis:
             since_ms=min([*(wait.since_ms for wait in waits), *(denial.since_ms for denial in denials)], default=None),
             deadline_ms=_first_deadline_ms(statuses),
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
-            advice=advice_for(self._graph, waits),
+            advice=advice_on_crashes(evidence) if root.type == "crashing" else advice_for(self._graph, waits),
             deadlock=evidence[0] if root.type == "deadlock" else None,
         )
 
@@ -388,6 +390,8 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
             return f"Pod {sentences.hindered(first._replace(who=pod_name))}"
         case Obstacle():
             return ("" if first.is_workload else "Pod ") + sentences.hindered(first._replace(who=root.name))
+        case CrashingPod():
+            return _describe_crashes(graph, evidence)
         case FailedWork():
             failures = [work.failure for work in evidence]
             hold = graph.superseded_record(failures[0].hold) or graph.interruption_of(failures[0])
@@ -407,6 +411,14 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
     return _describe_object(graph, root, first, others)
 
 
+def _describe_crashes(graph: WaitGraph, pods: list[CrashingPod]) -> str:
+    """Return the sentence for the pods of one workload that keep crashing. It describes the crash of the first."""
+    first = min(pods, key=attrgetter("name"))
+    other_names = sorted({pod.name for pod in pods} - {first.name})
+    others = f"; also crashing: {sentences.named(other_names)}" if other_names else ""
+    return f"Pod {sentences.crashed(first, graph.now_ms)}{others}"
+
+
 def _describe_holders(graph: WaitGraph, lock: Closed, leases: list[Any]) -> str:
     """Return the sentence for a lock whose holders simply have not finished: `load has held mutex/db for 5m`."""
     ref = lock.ref
@@ -419,6 +431,8 @@ def _describe_holders(graph: WaitGraph, lock: Closed, leases: list[Any]) -> str:
         subject = "" if unready == names and not cap else f"{sentences.named(unready)} "
         verb = "are" if len(unready) > 1 else "is"
         text += f", and {subject}{verb} not ready yet"
+    if restarted_pods := [pod for held in leases for pod in crashed_holders(graph, held)]:
+        text += f"; {sentences.crashed(restarted_pods[0], graph.now_ms)}"
     return text
 
 

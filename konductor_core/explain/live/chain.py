@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.awaited_pods import own_waits, pod_in_the_way
+from konductor_core.explain.live.crashing_pods import crashed_holders
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.statuses import outstanding, unmet
 from konductor_core.flows.reading.obstacles import printable
@@ -261,7 +262,7 @@ class Chain:
             self._add(depth, "note", f"{more} more {'holds' if more == 1 else 'hold'} {ref.id}", object=ref.id)
 
     def _lease(self, held: Held, depth: int) -> None:
-        """Describe a lease, and what keeps it from ending: its pods' obstacles and waits, and the barrier of a hold."""
+        """Describe a lease, and what keeps it from ending: its pods' troubles and waits, and a hold's barrier."""
         lease = held.lease
         self._followed.add((held.holder, held.ref))
         self._add(
@@ -274,6 +275,8 @@ class Chain:
             expires_ms=lease.expires_ms,
         )
         self.obstacles([held.actor, *held.pods], depth + 1)
+        for crashed_pod in crashed_holders(self._graph, held)[:HOLDERS_SHOWN]:
+            self._add(depth + 1, "note", sentences.crashed(crashed_pod, self._graph.now_ms), holder=held.holder)
         for finished in self._graph.finished_in(held)[:HOLDERS_SHOWN]:
             self._add(depth + 1, "note", sentences.idle(finished), holder=held.holder)
         self._hold_record(held, depth + 1)

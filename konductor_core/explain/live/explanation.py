@@ -20,6 +20,7 @@ from konductor_core.errors import NotFound, did_you_mean, quoted
 from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.chain import HOLDERS_SHOWN, Chain, Link
+from konductor_core.explain.live.crashing_pods import crashing_pods
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
 from konductor_core.explain.live.failed_jobs import awaited_job
 from konductor_core.explain.live.graph import WaitGraph
@@ -335,6 +336,8 @@ class _Subject:
         self._denied_pods = graph.denied_at(ref) if ref else _denied_pods_called(graph, what)
         self.chain.obstacles([obstacle.who for obstacle in (*refused, *self._denied_pods)], 0)
         self.failed += refused
+        pods = [pod for pod, origin in graph.origins.pods.items() if origin.crash and pod not in graph.obstacles]
+        self.failed += crashing_pods(graph, [pod for pod in pods if graph.origins.is_called(pod, what)])
         if not holders:
             self._note_holds(what)
             if not self._is_replacing:

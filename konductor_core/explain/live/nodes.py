@@ -1,7 +1,7 @@
 """The nodes of the dependency graph in which `blockers` searches for the root causes of waits.
 
-Besides those that are defined here, a node is a `Wait`, a `Held` lock, an `Obstacle` to a pod's start, or a `FailedJob`
-that no object reports. A *guest* namespace uses the locks of a *host*.
+Besides those that are defined here, a node is a `Wait`, a `Held` lock, an `Obstacle` to a pod's start, a `CrashingPod`,
+or a `FailedJob` that no object reports. A *guest* namespace uses the locks of a *host*.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 if TYPE_CHECKING:
+    from konductor_core.explain.live.crashing_pods import CrashingPod
     from konductor_core.explain.live.failed_jobs import FailedJob
     from konductor_core.explain.live.waits import Held, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
@@ -26,6 +27,7 @@ RootType = Literal[
     "webhook",
     "refused",
     "start",
+    "crashing",
     "absent",
     "paused",
     "stopped",
@@ -70,4 +72,4 @@ class Root(NamedTuple):
     """What tells the roots of one type apart, such as the name of a Job, a pod or an object."""
 
 
-Node: TypeAlias = "Wait | Closed | FailedWork | FailedJob | Held | Obstacle | Root"
+Node: TypeAlias = "Wait | Closed | FailedWork | FailedJob | Held | Obstacle | CrashingPod | Root"

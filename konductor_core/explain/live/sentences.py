@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.explain.live.crashing_pods import CrashingPod
     from konductor_core.explain.live.deadlock import Deadlock, Step
     from konductor_core.explain.live.failed_jobs import FailedJob
     from konductor_core.explain.live.graph import WaitGraph
@@ -52,6 +53,7 @@ __all__ = [
     "amount",
     "by_namespace",
     "counted",
+    "crashed",
     "deadlocked",
     "elsewhere",
     "failed",
@@ -337,6 +339,14 @@ def hindered(obstacle: Obstacle) -> str:
     }
     doing = "create its pods" if obstacle.is_workload else "start"
     return f"{obstacle.who} cannot {doing}: {cause[obstacle.webhook]}{obstacle.text}"
+
+
+def crashed(pod: CrashingPod, now_ms: int) -> str:
+    """Describe a pod's crashes: `load keeps crashing: container main exited with code 9, 20s ago (3 crashes)`."""
+    verb = "keeps crashing" if pod.keeps_crashing(now_ms) else "has had a restart"
+    ago = f", {about(max(0, now_ms - pod.crash.at_ms))} ago" if pod.crash.at_ms else ""
+    times = f" ({pod.crash.times} crashes)" if pod.crash.times > 1 else ""
+    return f"{pod.name} {verb}: {pod.crash.text}{ago}{times}"
 
 
 def idle(work: SuspendedJob | FinishedPod) -> str:

@@ -14,6 +14,7 @@ from konductor_core.pods.grants import RELEASED
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan, is_sidecar
 from konductor_core.rules.arrivals.attempts import Attempt, exit_of, is_expiring, main_phase
+from konductor_core.rules.lifecycle.crashes import restarted_crash
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
@@ -91,7 +92,9 @@ def with_progress(origin: Origin, pod: KubePod, requested: ParsedAnnotations, us
     origin = origin._replace(started_ms=_started_ms(pod), awaits_readiness=use.awaits_readiness)
     if use.has_released:
         origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in requested.acquires))
-    origin = origin._replace(failed_container=exit_of(pod).container)
+    origin = origin._replace(
+        failed_container=exit_of(pod).container, crash=restarted_crash(pod, requested.main_containers)
+    )
     has_ended = main_phase(pod, requested.main_containers) in ENDED_PHASES
     is_before_waits_end = bool(requested.waits) and not origin.started_ms
     if not has_ended and not is_before_waits_end:

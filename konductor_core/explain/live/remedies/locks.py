@@ -7,6 +7,7 @@ names that Job or barrier. A *slot* is a permit with a name, and a *cap* is a se
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.values.holds import HoldEnd
 
 __all__ = [
+    "ending_holder",
     "giving_up",
     "holds_until",
     "of_holders",
@@ -39,6 +41,7 @@ __all__ = [
 MAX_PODS_IN_COMMAND: Final = 10
 MAX_FORCE_RELEASES: Final = 2
 """The most leases of one cause for which a release by force is offered."""
+_WORK_IS_LOST: Final = "its unfinished work is lost"
 
 
 def resuming_slots(status: Status | None) -> Iterator[Remedy]:
@@ -49,10 +52,10 @@ def resuming_slots(status: Status | None) -> Iterator[Remedy]:
             yield Remedy(text, koncli(status.ref, "resume", "--slot", pause.slot))
 
 
-def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[Remedy]:
+def of_holders(graph: WaitGraph, leases: Sequence[Held], *, is_deadlock: bool) -> Iterator[Remedy]:
     """Yield the ways to free a lock: stop the first holder, or else end a lease without stopping its holder.
 
-    `when` begins the text of the repair, as in "if it hangs, ". It is empty in a deadlock, for which no log is offered.
+    Outside a deadlock, nothing is known to be wrong with the holder. So stopping it is an override, and no repair.
     """
     held = leases[0]
     if (held.ref.kind, held.ref.name) == (Kind.SEMAPHORE, CONTROLLER):
@@ -60,39 +63,53 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         yield Remedy("no action is needed: this is the leader election of Konductor's controllers", type="inspect")
         return
     namespace = held.lease.namespace or held.ref.namespace
-    pods = [user.pod for user in held.lease.users if user.pod]
-    if held.is_of_unknown_pod:
-        pods = []  # kubectl would find none, or another one of that name
-    pods = [pod for pod in pods if not graph.origins.is_gone(holder_in(graph.namespace, namespace, pod))]
+    pods = _pods_of(graph, held)
     if pods and graph.awaits_readiness(held):
         yield Remedy(f"see why {held.holder} is not ready", kubectl(namespace, "describe", "pod", pods[0]), "inspect")
-    if pods and when:
+    if pods and not is_deadlock:
         yield Remedy(f"see what {held.holder} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
-    # The repair depends on the holder: a Job's hold, a barrier's hold between two steps, pods, or another process.
-    if held.end and held.end.uid:  # only a hold that a Job ends has a UID
-        command = kubectl(namespace, "delete", "job", held.end.ref.name)
-        yield Remedy(f"{when}end the Job, which ends its hold", command, risk="its unfinished work is lost")
-    elif held.end and not pods:
+    if held.end and not held.end.uid and not pods:  # a barrier's hold between two steps; a Job's hold has a UID
         yield Remedy("see whether the next step of its run exists", kubectl(namespace, "get", "jobs,pods"), "inspect")
         yield from of_refused_task(graph, held.end)
         yield giving_up(graph, held.end)
-    elif pods:
-        origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
-        _, deployment = split_guest(origin.name)
-        replacement = (
-            f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
-        )
-        command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:MAX_PODS_IN_COMMAND]))
-        yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{replacement}")
+    elif is_deadlock:
+        yield ending_holder(graph, held, "")
     else:
-        program = describe_process(held.lease.process) if held.lease.process else held.holder
-        yield Remedy(f"{when}stop {program}, which releases {held.ref.id}")
+        stop = ending_holder(graph, held, "if it hangs, ")
+        yield replace(stop, type="override", risk=stop.risk or _WORK_IS_LOST)
     if graph.awaits_readiness(held) and not held.lease.due_ms:
         yield Remedy(
             f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way",
+            type="repair" if is_deadlock else "override",
             risk="maxHold stops every holder that takes longer, even during a migration",
         )
     yield from releasing_by_force(leases[:MAX_FORCE_RELEASES])
+
+
+def ending_holder(graph: WaitGraph, held: Held, when: str) -> Remedy:
+    """Return the step that stops a holder: a Job with a hold, pods, or another process. `when` begins its text."""
+    namespace = held.lease.namespace or held.ref.namespace
+    if held.end and held.end.uid:  # only a hold that a Job ends has a UID
+        command = kubectl(namespace, "delete", "job", held.end.ref.name)
+        return Remedy(f"{when}end the Job, which ends its hold", command, risk=_WORK_IS_LOST)
+    pods = _pods_of(graph, held)
+    if not pods:
+        program = describe_process(held.lease.process) if held.lease.process else held.holder
+        return Remedy(f"{when}stop {program}, which releases {held.ref.id}")
+    origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
+    _, deployment = split_guest(origin.name)
+    replacement = f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
+    command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:MAX_PODS_IN_COMMAND]))
+    return Remedy(f"{when}end {held.holder}", command, risk=f"{_WORK_IS_LOST}{replacement}")
+
+
+def _pods_of(graph: WaitGraph, held: Held) -> list[str]:
+    """Return the pods of a lease that kubectl can find."""
+    if held.is_of_unknown_pod:  # kubectl would find none, or another one of that name
+        return []
+    namespace = held.lease.namespace or held.ref.namespace
+    pods = [user.pod for user in held.lease.users if user.pod]
+    return [pod for pod in pods if not graph.origins.is_gone(holder_in(graph.namespace, namespace, pod))]
 
 
 def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:

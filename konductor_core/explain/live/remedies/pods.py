@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Wait
     from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.origins import Origin
 
-__all__ = ["look_at_pod", "of_awaited_pod", "repeating_corrected", "starting_one"]
+__all__ = ["correcting_template", "look_at_pod", "of_awaited_pod", "repeating_corrected", "starting_one"]
 
 _REMOVE_SCHEDULING_GATE: Final = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE, "$patch": "delete"}]}}
 
@@ -51,6 +52,17 @@ def of_awaited_pod(target: ObjectRef, pod: AwaitedPod, cron_job: str) -> Iterato
         yield Remedy(f"if {helpers} is not meant to end, {sidecar}: {correction}")
     elif pod.problem == "crashing":
         yield Remedy(f"remove the cause of the crash of pod {pod.name}, or {correction}")
+
+
+def correcting_template(graph: WaitGraph, origin: Origin | None) -> str:
+    """Return how a pod is replaced by one with a corrected template."""
+    if origin and origin.kind == "Job" and (cron_job := graph.failed_jobs.cron_job_of(origin.name)):
+        return repeating_corrected(cron_job)
+    if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
+        return "correct its template and then delete the pod"
+    if origin and origin.kind != "Job" and origin.owners:
+        return "correct its template and apply it"
+    return "correct its template and replace its Job"
 
 
 def repeating_corrected(cron_job: str) -> str:

@@ -17,6 +17,7 @@ from konductor_core.explain.live.remedies.conditions import (
     of_absent,
     of_gate,
 )
+from konductor_core.explain.live.remedies.crashes import of_crashing_pods
 from konductor_core.explain.live.remedies.failed_work import (
     of_failed_work,
 )
@@ -30,7 +31,7 @@ from konductor_core.explain.live.remedies.locks import (
     releasing_by_force,
     resuming_slots,
 )
-from konductor_core.explain.live.remedies.pods import repeating_corrected, starting_one
+from konductor_core.explain.live.remedies.pods import correcting_template, starting_one
 from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
 from konductor_core.explain.live.waits import Wait
 from konductor_core.models import (
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.obstacles import Denial, Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.values.origins import Origin
 
 __all__ = ["making_room", "remedies_of", "starting_controller"]
 
@@ -87,10 +87,12 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_shortage(namespace, first)
         case "start":
             yield from _of_start(graph, namespace, root.name, behind)
+        case "crashing":
+            yield from of_crashing_pods(graph, evidence)
         case "suspended" | "finished":
             yield from _of_idle_work(root)
         case "held":
-            yield from of_holders(graph, sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
+            yield from of_holders(graph, sorted(evidence[1:], key=lambda held: held.lease.since_ms), is_deadlock=False)
             yield from resuming_slots(graph.statuses.get(first.ref))
             capped = [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)]
             yield from raising(graph, capped[:1])
@@ -159,7 +161,7 @@ def _of_denial(graph: WaitGraph, who: str, denial: Denial) -> Iterator[Remedy]:
     _, pod = split_guest(who)
     yield Remedy(f"see the Events of pod {pod}", kubectl(denial.namespace, "describe", "pod", pod), "inspect")
     origin = graph.origins.pods.get(holder_in(graph.namespace, denial.namespace, pod))
-    correction = f"to change the pod's annotations, {_correcting_template(graph, origin)}"
+    correction = f"to change the pod's annotations, {correcting_template(graph, origin)}"
     yield Remedy(f"{denial.remedy}; {correction}" if denial.remedy else correction)
 
 
@@ -171,7 +173,7 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         container = origin.failed_container
         logs = command_line("kubectl", "-n", namespace, "logs", f"pod/{pod}", "-c", container)
         yield Remedy(f"see why container {container} has exited", logs, "logs")
-        correction = _correcting_template(graph, origin)
+        correction = correcting_template(graph, origin)
         yield Remedy(f"remove the cause of the crash, and the pod tries again by itself; or {correction}")
         return
     yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
@@ -184,18 +186,7 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         # Deleting it is risky then.
         risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod), risk=risk)
-    yield Remedy(f"create what the pod lacks, or {_correcting_template(graph, origin)}")
-
-
-def _correcting_template(graph: WaitGraph, origin: Origin | None) -> str:
-    """Return how a pod is replaced by one with a corrected template."""
-    if origin and origin.kind == "Job" and (cron_job := graph.failed_jobs.cron_job_of(origin.name)):
-        return repeating_corrected(cron_job)
-    if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
-        return "correct its template and then delete the pod"
-    if origin and origin.kind != "Job" and origin.owners:
-        return "correct its template and apply it"
-    return "correct its template and replace its Job"
+    yield Remedy(f"create what the pod lacks, or {correcting_template(graph, origin)}")
 
 
 def _of_idle_work(root: Root) -> Iterator[Remedy]:
@@ -251,7 +242,7 @@ def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
         yield from _of_quota(graph.namespace, steps[0].blocker)
         return
     if leases := [step.held for step in steps if step.held]:
-        yield from of_holders(graph, leases, "")
+        yield from of_holders(graph, leases, is_deadlock=True)
     else:
         yield Remedy("change the order of these waits; koncli check finds such cycles in manifests")
         yield from starting_one(graph, [step.wait for step in steps])

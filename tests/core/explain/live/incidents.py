@@ -2,12 +2,14 @@
 
 from dataclasses import replace
 
+from konductor_core.explain.live.remedies.pods import repeating_corrected
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.flows.reading.obstacles import UNREADY, Denial, Obstacle
 from konductor_core.models import BarrierSpec, Failure, SemaphoreSpec
 from konductor_core.models.failures import failure_facts
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.origins import Crash, Origin
 from tests.support.snapshots import MINUTE, NOW, barrier, lease, listener, permits, waiter
 
 EXTRACT, TRANSFORM, REPORT = "extract-29971863-2-jjjm5", "transform-29971863-p9hzv", "report-29971863-8dcrp"
@@ -48,6 +50,15 @@ def queued(name, holder, waiting, kind=Kind.MUTEX, **more):
     return permits(kind, name, holders, (waiter(waiting, pod=waiting),), **more)
 
 
+def crashing(job, index=""):
+    crash = Crash("main", "container main exited with code 9", 3, NOW - MINUTE, runs_again=True)
+    return Origin("Job", job, index, uid="uid", crash=crash)
+
+
+CRASHES = "keeps crashing: container main exited with code 9, 1m ago (3 crashes)"
+END_CRASHES = (
+    "remove the cause of the crash, and the pod tries again by itself; or correct its template and replace its Job"
+)
 EXTRACTED = stage("extracted", [EXTRACT], [TRANSFORM])
 TIMED_OUT = {"phase": "Failed", "reason": "timeout with 0/1 arrived"}
 GUEST = waiter(f"@etl/{EXTRACT}", pod=EXTRACT, namespace="etl")
@@ -151,11 +162,17 @@ INCIDENTS = {
         ),
         "change the order of these waits; koncli check finds such cycles in manifests",
     ),
-    "holder that hangs": (
-        night(EXTRACTED, queued("table", "slow", EXTRACT)),
+    "holder that keeps crashing": (
+        replace(night(EXTRACTED, queued("table", "flaky", EXTRACT)), origins={"flaky": crashing("flaky")}),
+        (EXTRACT, "flaky", *WAITING),
+        f"Pod flaky {CRASHES}",
+        END_CRASHES,
+    ),
+    "shard that keeps crashing": (
+        replace(night(), origins={EXTRACT: crashing("extract-29971863", "2")}),
         (EXTRACT, *WAITING),
-        "slow has held mutex/table for 1m",
-        "kubectl -n etl delete pod slow",
+        f"Pod {EXTRACT} {CRASHES}",
+        END_CRASHES.replace("correct its template and replace its Job", repeating_corrected("extract")),
     ),
     "misspelt name": (
         night(
