@@ -80,6 +80,8 @@ class PodContext(NamedTuple):
     """The uids of the deleted Jobs, finished or not, whose outcomes count for the pod."""
     own_attempt_group: str = ""
     """The attempt group of the Job that owns the pod. A selector never selects that group."""
+    namespace: str = ""
+    """The pod's namespace, for the commands of remedies."""
 
 
 class Unmet(NamedTuple):
@@ -219,7 +221,7 @@ def _state_of_selector(
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
     if not pod.has_passed:
-        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid_uids, counted=len(counted))
+        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid_uids, pod, counted=len(counted))
     return selection_state(counted, pod.run)
 
 
@@ -253,7 +255,7 @@ def _state_of_named_job(
     # An outcome that does not meet the condition also explains the wait. Without it, the Job would be reported as
     # misspelt.
     deleted_job = next((job for job in attempts if job.uid in valid_uids), None)
-    return _explain_deleted_job(condition, deleted_job) if deleted_job else None
+    return _explain_deleted_job(condition, deleted_job, pod) if deleted_job else None
 
 
 def _counting_attempt(
@@ -286,7 +288,12 @@ def _counting_attempt(
 
 
 def _explain_missing_jobs(
-    condition: Condition, attempt_groups: Iterable[Sequence[KnownJob]], valid_uids: Container[str], *, counted: int
+    condition: Condition,
+    attempt_groups: Iterable[Sequence[KnownJob]],
+    valid_uids: Container[str],
+    pod: PodContext,
+    *,
+    counted: int,
 ) -> dict[str, ObservedState]:
     """Return the names and states of the deleted Jobs that explain why a selector has too few Jobs.
 
@@ -300,15 +307,20 @@ def _explain_missing_jobs(
             break
         latest = attempts[0]
         if latest.uid in valid_uids and _counting_attempt(condition, attempts, valid_uids) is None:
-            observed_states[latest.name] = _explain_deleted_job(condition, latest)
+            observed_states[latest.name] = _explain_deleted_job(condition, latest, pod)
     return observed_states
 
 
-def _explain_deleted_job(condition: Condition, job: KnownJob) -> ObservedState:
+def _explain_deleted_job(condition: Condition, job: KnownJob, pod: PodContext) -> ObservedState:
     """Return the state to report for a deleted Job whose outcome does not meet the condition.
 
     The returned state does not meet the condition either.
     """
+    # A CronJob's Job has no manifest of its own that could be applied.
+    rerun = ""
+    if job.cron_job:
+        command = f"koncli rerun job/{job.name} -n {condition.namespace or pod.namespace}"
+        rerun = f"if the manifest must change, correct cronjob/{job.cron_job}; then run {command}"
     if not job.observed_state.is_final:
         if _is_in_replacement_grace(job):
             return _IN_REPLACEMENT_GRACE
@@ -317,14 +329,14 @@ def _explain_deleted_job(condition: Condition, job: KnownJob) -> ObservedState:
             "Deleted",
             unreachable_states=unreachable_states,
             detail="before a controller saw its end",
-            remedy=_REPEAT_JOB,
+            remedy=rerun or _REPEAT_JOB,
             is_deleted=True,
         )
     # A superseded Job needs no repair, and an unverified Job may turn out to be superseded.
     if job.observed_state.is_superseded or job.observed_state.is_unverified:
         return job.observed_state
     # A pod that waits for `=Failed` only handles a failure, so a Job that has not failed needs no repair.
-    remedy = "" if condition.wanted == "Failed" else _CORRECT_JOB
+    remedy = "" if condition.wanted == "Failed" else rerun or _CORRECT_JOB
     return replace(job.observed_state, detail="and deleted since", remedy=remedy, is_deleted=True)
 
 

@@ -8,7 +8,7 @@ from konductor_core.flows.reading import gated_pods
 from konductor_core.values.identity import ObjectRef
 from tests.controller.wiring.gated import is_gated
 from tests.controller.wiring.replica import Replica, _without_sockets
-from tests.controller.wiring.waiting.revisions import create, revision
+from tests.controller.wiring.waiting.revisions import create, owned_by, revision
 from tests.controller.wiring.waiting.shop import job, restart_controller, set_job, starts
 
 __all__ = ["_without_sockets"]
@@ -20,12 +20,12 @@ LONG = 120
 """Seconds after which a replica knows a deleted Job only by its stored outcome."""
 
 
-async def waiting_release(world, wait_for):
+async def waiting_release(world, wait_for, **migration):
     """Start the migration of the release v2, and let a pod of that release wait for it."""
     await Replica(world).lead()
     template = {"metadata": {"annotations": {"konductor.io/wait-for": wait_for, "konductor.io/run": "v2"}}}
     create(world, ObjectRef("Deployment", "etl", "web"), {"spec": {"template": template}})
-    await job(world, "Running", **MIGRATE)
+    await job(world, "Running", **MIGRATE | migration)
     assert not await starts(world, "p", revision(world, "Deployment", 2), wait_for=wait_for, run="v2")
 
 
@@ -77,3 +77,20 @@ async def test_the_failure_of_another_run_does_not_explain_a_missing_job(world, 
     await job(world, "Failed", None, **MIGRATE)
     assert not await starts(world, "q", revision(world, "Deployment", 3), wait_for=wait_for, run="v3")
     assert world.events()[-1]["reason"] == "Waiting"
+
+
+@pytest.mark.parametrize("is_end_seen", [True, False])
+async def test_the_event_and_explain_suggest_the_same_rerun_for_a_deleted_job_of_a_cron_job(
+    world, wait_for, is_end_seen
+):
+    name = "migrate-29971863"
+    of_cron_job = {"name": name, "patch": owned_by("CronJob", "migrate"), **MIGRATE}
+    await waiting_release(world, wait_for.replace("job/migrate", f"job/{name}"), **of_cron_job)
+    if is_end_seen:
+        await job(world, "Failed", None, **of_cron_job)
+    else:
+        await restart_controller(world, lambda: set_job(world, None, name))
+    await world.wait(LONG)
+    event, explanation, _ = reports(world)
+    for text in (event["message"], explanation):
+        assert (f"koncli rerun job/{name} -n etl" in text, "apply " in text) == (True, False), text

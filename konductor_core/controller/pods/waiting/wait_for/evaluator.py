@@ -190,6 +190,7 @@ class ConditionEvaluator:
             has_passed=condition in pod_records.passed,
             proven=job_snapshot.proven(pod_records.proofs, pod.created_ms),
             own_attempt_group=own_job.attempt_group if own_job else "",
+            namespace=pod.key.namespace,
         )
         unmet, is_unverified = job_snapshot.judge(condition, pod.key.namespace, pod_context)
         if unmet and is_unverified:
