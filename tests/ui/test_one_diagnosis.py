@@ -11,7 +11,7 @@ from koncli.ui.pages import Pages
 from konductor_core import Konductor
 from konductor_core.errors import NotFound
 from konductor_core.flows.protocol.steps import Command
-from konductor_core.flows.reading import namespace_snapshots
+from konductor_core.flows.reading import namespace_snapshots, origins
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import keys as layout
 from tests.core.explain.live.incidents import INCIDENTS
@@ -67,18 +67,19 @@ def store(monkeypatch, snapshot):
     def statuses(ref, _key=""):
         return [status for status in places[ref.namespace].statuses if status.ref.parent == ref], 0
 
-    def answer(name, result):
+    def answer(name, result, module=namespace_snapshots):
         def flow(*arguments):
             yield from ()
             return result(*arguments)
 
-        monkeypatch.setattr(namespace_snapshots, name, flow)
+        monkeypatch.setattr(module, name, flow)
 
     monkeypatch.setattr(Konductor, "objects", lambda client: names(client.namespace))
     answer("list_objects", names)
     answer("read_object", statuses)
     answer("hosts", lambda _: [host.namespace for host in snapshot.hosts])
     answer("read_wait_notes", lambda namespace: places[namespace].notes)
+    answer("read", lambda namespace: places[namespace].origins, origins)
     answer("read_failed_waits", lambda _: snapshot.failed_waits)
 
 
