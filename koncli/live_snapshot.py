@@ -59,7 +59,7 @@ class LiveSnapshot:
         self._limit = limit
         self._add_pods = add_pods
         self._objects: dict[Key, tuple[list[Status], int]] = {}
-        """For each object, its statuses and the number of its busy keys that were not read."""
+        """For each object, its statuses and the number of its busy keys."""
         self._beyond_limit: set[Key] = set()
         self.ahead_ms = 0.0
         """The server's clock minus this process' monotonic clock."""
@@ -72,15 +72,16 @@ class LiveSnapshot:
         """Return a snapshot of only the statuses that were read so far, which is not enough for a diagnosis."""
         objects = self._objects.copy()  # the follower's thread may change the original
         statuses: list[Status] = []
-        unread_keys = {}
+        busy_keys = {}
         for key in sorted(objects):
-            object_statuses, unread_key_count = objects[key]
+            object_statuses, busy_key_count = objects[key]
             statuses += object_statuses
-            if unread_key_count:
-                unread_keys[object_statuses[0].ref] = unread_key_count
+            if busy_key_count:
+                busy_keys[object_statuses[0].ref] = busy_key_count
+        unread_keys = namespace_snapshots.unread_keys_of(busy_keys)
         unread = len(self._beyond_limit - objects.keys()) + sum(unread_keys.values())
         return namespace_snapshots.NamespaceSnapshot(
-            self._client.namespace, tuple(statuses), unread=unread, unread_keys=unread_keys
+            self._client.namespace, tuple(statuses), unread=unread, unread_keys=unread_keys, busy_keys=busy_keys
         )
 
     def _complete(self) -> None:
@@ -105,8 +106,8 @@ class LiveSnapshot:
         ref = ObjectRef(kind, self._client.namespace, name)
         statuses: list[Status] = []
         try:
-            statuses, unread_keys = self._client.driver.run(namespace_snapshots.read_object(ref))
-            self._objects[key] = statuses, unread_keys
+            statuses, busy_key_count = self._client.driver.run(namespace_snapshots.read_object(ref))
+            self._objects[key] = statuses, busy_key_count
             self.ahead_ms = statuses[0].now_ms - time.monotonic() * 1000
             self.unreadable.pop(ref, None)
         except NotFound:

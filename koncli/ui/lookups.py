@@ -26,7 +26,10 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Status
 
-    Reader = Callable[[ObjectRef], Flow[Sequence[Status]]]
+    Reading = tuple[Sequence[Status], int]
+    """Statuses, and the number of busy keys of their object. That is 0 for a single key."""
+
+    Reader = Callable[[ObjectRef], Flow[Reading]]
 
 __all__ = ["Lookups"]
 
@@ -38,7 +41,7 @@ REST_FACTOR: Final = 5
 
 
 class _Result(NamedTuple):
-    statuses: Sequence[Status]
+    reading: Reading
     reuse_until: float
     """A time of `time.monotonic`."""
 
@@ -57,9 +60,10 @@ class Lookups:
     def with_named(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
         """Return the snapshot with an object or key, if that exists. Raises `Unavailable` if that is not known."""
         if not _has(snapshot, ref.parent):
-            snapshot = _extended(snapshot, self._read(_object_and_busy_keys, ref.parent))
+            snapshot = self._with_object(snapshot, ref.parent)
         if ref.key and not _has(snapshot, ref):
-            snapshot = _extended(snapshot, self._read(_one_key, ref))
+            statuses, _ = self._read(_one_key, ref)
+            snapshot = _extended(snapshot, statuses)
         return snapshot
 
     def with_busy_keys(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
@@ -69,7 +73,8 @@ class Lookups:
         keys: list[Status] = []
         for ref in snapshot.unread_keys:
             with suppress(Unavailable, Unreadable):
-                keys += self._read(_busy_keys, ref)
+                statuses, _ = self._read(_busy_keys, ref)
+                keys += statuses
                 unread -= unread_keys.pop(ref)
         return replace(_extended(snapshot, keys), unread=unread, unread_keys=unread_keys)
 
@@ -80,12 +85,19 @@ class Lookups:
         with suppress(Unavailable):  # the page says so, and shows the matches among the last known objects
             for ref in [status.ref for status in snapshot.statuses if status.spec.keyed and not status.key]:
                 with suppress(Unreadable):
-                    matches += [key for key in self._read(_all_keys, ref) if _names_key(text, key.ref)]
+                    keys, _ = self._read(_all_keys, ref)
+                    matches += [key for key in keys if _names_key(text, key.ref)]
             unread_refs = [ref for ref in self._unread_objects(snapshot) if text in ref.id]
             for ref in unread_refs[:MAX_OBJECTS_FOUND]:
                 with suppress(Unreadable):
-                    matches += self._read(_object_and_busy_keys, ref)
+                    snapshot = self._with_object(snapshot, ref)
         return _extended(snapshot, matches)
+
+    def _with_object(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
+        """Return the snapshot with an object and its busiest keys, if it exists. Raises `Unavailable`."""
+        statuses, busy_count = self._read(read_object, ref)
+        busy_keys = {**snapshot.busy_keys, ref: busy_count} if busy_count else snapshot.busy_keys
+        return replace(_extended(snapshot, statuses), busy_keys=busy_keys)
 
     def _unread_objects(self, snapshot: NamespaceSnapshot) -> list[ObjectRef]:
         """Return the objects that are beyond the feed's limit. Raises `Unavailable`."""
@@ -95,26 +107,26 @@ class Lookups:
         listed_refs = {ObjectRef(kind, snapshot.namespace, name) for kind, name in self._client.objects()}
         return sorted(listed_refs - {status.ref for status in snapshot.statuses})
 
-    def _read(self, reader: Reader, ref: ObjectRef) -> Sequence[Status]:
+    def _read(self, reader: Reader, ref: ObjectRef) -> Reading:
         """Return what a reader finds: nothing if `ref` does not exist. Raises `Unavailable` without an earlier find."""
         last = self._results.get((reader, ref))
         began = time.monotonic()
         if last and began < last.reuse_until:
-            return last.statuses
+            return last.reading
         try:
             if outage := self._outage():
                 raise Unavailable(outage)  # noqa: TRY301 - a known outage is handled as a new one is
-            statuses = self._client.driver.run(reader(ref))
+            reading = self._client.driver.run(reader(ref))
         except NotFound:
             self._results.pop((reader, ref), None)
-            return ()
+            return (), 0
         except Unavailable:
             if last is None:
                 raise
-            return last.statuses
+            return last.reading
         ended = time.monotonic()
-        self._results[reader, ref] = _Result(statuses, ended + REST_FACTOR * (ended - began))
-        return statuses
+        self._results[reader, ref] = _Result(reading, ended + REST_FACTOR * (ended - began))
+        return reading
 
 
 def _names_key(text: str, ref: ObjectRef) -> bool:
@@ -136,23 +148,18 @@ def _redis_keys(ref: ObjectRef) -> ObjectKeys:
     return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
 
 
-def _object_and_busy_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
-    statuses, _ = yield from read_object(ref)
-    return statuses
-
-
-def _one_key(ref: ObjectRef) -> Flow[Sequence[Status]]:
+def _one_key(ref: ObjectRef) -> Flow[Reading]:
     status = yield from READERS[Kind(ref.kind)](_redis_keys(ref), waiters=WAITERS_READ)
-    return [status]
+    return [status], 0
 
 
-def _busy_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
+def _busy_keys(ref: ObjectRef) -> Flow[Reading]:
     keys = _redis_keys(ref)
     listing = yield from read_keys(keys, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
-    return listing.statuses
+    return listing.statuses, listing.busy
 
 
-def _all_keys(ref: ObjectRef) -> Flow[Sequence[Status]]:
+def _all_keys(ref: ObjectRef) -> Flow[Reading]:
     keys = _redis_keys(ref)
     listing = yield from read_keys(keys, 0, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
-    return listing.statuses
+    return listing.statuses, listing.busy

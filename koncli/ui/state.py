@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -100,12 +99,6 @@ class State:
         """The names of all objects, also those of hosts, and those that are waited for and do not exist."""
         own_names = (ref.id for ref in (*self.graph.statuses, *self.graph.absent, *self.histories))
         return frozenset({*own_names, *host_statuses(self.graph)})
-
-    @cached_property
-    def keys(self) -> Counter[ObjectRef]:
-        """For each keyed object, how many of its keys (independent copies) are in use."""
-        read_counts = Counter(status.ref.parent for status in self.snapshot.statuses if status.key)
-        return read_counts + Counter(self.snapshot.unread_keys)
 
     @property
     def linked(self) -> Callable[..., Markup]:

@@ -70,13 +70,13 @@ def hold(k: Konductor, ref: str, *pods: str) -> None:
         k.driver.call(AcquireRequest((keys,), (1,), pod, ttl_ms=1_800_000, owner=owner).call("try"))
 
 
-def listen(k: Konductor, barrier: str, *holders: str) -> None:
-    """Let each holder wait at a barrier, for as long as one whose process is busy: a minute."""
-    keys = ObjectKeys(k.namespace, Kind.BARRIER, *barrier.split("/"))
+def listen(k: Konductor, name: str, *holders: str, kind: Kind = Kind.BARRIER) -> None:
+    """Let each holder wait at a barrier, gate or wait group, for as long as one whose process is busy: a minute."""
+    keys = ObjectKeys(k.namespace, kind, *name.split("/"))
     for holder in holders:
-        k.driver.call(
-            Call(FUNCTIONS["barrier_wait"], keys.meta, (new_request_id(), holder, 0, "", waiter_name(holder, "")))
-        )
+        own_arguments = {Kind.BARRIER: (holder, 0, ""), Kind.GATE: (), Kind.WAITGROUP: (0, 0)}[kind]
+        arguments = (new_request_id(), *own_arguments, waiter_name(holder, ""))
+        k.driver.call(Call(FUNCTIONS[f"{kind.key}_wait"], keys.meta, arguments))
 
 
 def crowd(k: Konductor, objects: int = 2_000, waiters: int = 500) -> None:

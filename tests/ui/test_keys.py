@@ -1,5 +1,7 @@
 """The pages count and find all keys of an object, although they read and list only some."""
 
+import re
+
 import pytest
 
 from konductor_core import Konductor
@@ -8,7 +10,7 @@ from konductor_core.values.identity import Kind
 from tests.cli.kinds.keyed import handle, keyed, numbered, use
 from tests.support.servers import until
 from tests.ui.rendering import rows, site, text_of
-from tests.ui.serving import expect, serve
+from tests.ui.serving import expect, listen, serve
 
 
 def test_an_object_with_many_keys_has_their_number_and_says_that_its_list_is_cut(cli, page):
@@ -60,6 +62,7 @@ def test_an_object_beyond_the_limit_is_found_with_its_keys(cli, monkeypatch):
     with site(cli.k) as pages:
         assert rows(pages.render("/etl", {})) == ["barrier/first"]
         assert rows(pages.render("/etl", {"text": "mutex/x"})) == ["mutex/x", "mutex/x/orders"]
+        assert "Keyed 1 key in use" in text_of(pages.render("/etl/mutex/x", {}))
         assert "orders Locked held by h" in text_of(pages.render("/etl/mutex/x", {}))
         assert "1 object was not read" in text_of(pages.render("/etl/holder", {"name": "h"}))
 
@@ -83,3 +86,25 @@ def test_while_redis_is_away_nothing_is_said_not_to_exist(fresh_server):
             last_known = text_of(pages.render("/etl/mutex/x", {"key": "seen"}))
             assert "This is the last known state. mutex/x/seen Unlocked" in last_known
             assert "there is no page" in pages.render("/etl/a/b/c", {}).html
+
+
+@pytest.mark.parametrize("busy_count", [2, KEYS_READ + 3])
+@pytest.mark.parametrize("kind", Kind)
+def test_the_keys_in_use_are_those_that_koncli_counts(cli, kind, busy_count):
+    keyed(cli, kind)
+    for key in numbered(busy_count):
+        if kind in {Kind.BARRIER, Kind.GATE, Kind.WAITGROUP}:
+            listen(cli.k, f"x/{key}", "waiter", kind=kind)
+        else:
+            use(cli, kind, key)
+    # Both keys are idle, and are read all the same: one because it has failed, and one because the filter finds it.
+    if kind in {Kind.BARRIER, Kind.WAITGROUP}:
+        handle(cli, kind, "failed").fail("broken")
+    lease = use(cli, kind, "x-idle")
+    if not kind.opens:
+        lease.release()
+    in_use = re.findall(r"keys, (\d+) in use", cli(kind.key, "status", "x").out)[0]
+    assert int(in_use) >= busy_count
+    with site(cli.k) as pages:
+        for path, query in (("/etl", {}), ("/etl", {"text": "x"}), (f"/etl/{kind.key}/x", {})):
+            assert f"Keyed {in_use} keys in use" in text_of(pages.render(path, query)), (path, query)

@@ -105,7 +105,10 @@ def test_the_time_until_the_next_start_counts_down_between_two_reads() -> None:
 def test_a_keyed_object_shows_how_many_of_its_keys_are_in_use() -> None:
     free, held = mutex("table"), mutex("table", "load")
     spec = replace(free.spec, keyed=True)
-    first, second = overview.view(state(replace(free, spec=spec), replace(held, spec=spec, key="orders")), {})["rows"]
+    statuses = replace(free, spec=spec), replace(held, spec=spec, key="orders")
+    first, second = overview.view(State.at(NOW, NamespaceSnapshot("etl", statuses, busy_keys={free.ref: 1})), {})[
+        "rows"
+    ]
     assert (first.phase, first.share.text) == ("Keyed", "1 key in use")
     assert (second.phase, second.share.text) == ("Locked", "held by load")
 

@@ -44,7 +44,7 @@ def glance(state: State, status: Status) -> tuple[str, Share]:
     """Return the phase and the share of an object. For a keyed one, the share only counts the keys in use."""
     if status.spec.keyed and not status.ref.key:
         phase = "Paused" if getattr(status, "pauses", ()) else "Keyed"
-        return phase, Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
+        return phase, Share(0, 0, f"{counted(state.snapshot.busy_keys.get(status.ref, 0), 'key')} in use")
     return phase_of(status), share_of(status)
 
 

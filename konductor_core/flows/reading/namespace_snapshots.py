@@ -36,7 +36,7 @@ from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.shortages import Shortage
@@ -56,6 +56,7 @@ __all__ = [
     "read_object",
     "read_wait_notes",
     "read_with_hosts",
+    "unread_keys_of",
 ]
 
 OBJECTS_READ: Final = 2_000
@@ -109,6 +110,8 @@ class NamespaceSnapshot:
     """The number of objects and busy keys that were left out because of the limits. 1 for an unreadable host."""
     unread_keys: dict[ObjectRef, int] = field(default_factory=dict)
     """For each object with more busy keys than were read, the number of the others. `unread` includes them."""
+    busy_keys: dict[ObjectRef, int] = field(default_factory=dict)
+    """The number of busy keys of each object that has any, as Redis counts them. `statuses` also has some idle keys."""
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
     """A pod or other waiter → the failed object that has ended its wait."""
     hosts: tuple[NamespaceSnapshot, ...] = ()
@@ -177,17 +180,23 @@ def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnap
     if first is not None:
         kinds_and_names.sort(key=lambda kind_and_name: kind_and_name != (first.kind, first.name))
     statuses: list[Status] = []
-    unread_keys = {}
+    busy_keys = {}
     for kind, name in kinds_and_names[:OBJECTS_READ]:
         ref = ObjectRef(kind, namespace, name)
         named_key = first.key if first and first.parent == ref else ""
         with suppress(NotFound):  # deleted since it was listed
-            object_statuses, unread_key_count = yield from read_object(ref, named_key)
+            object_statuses, busy_key_count = yield from read_object(ref, named_key)
             statuses += object_statuses
-            if unread_key_count:
-                unread_keys[ref] = unread_key_count
+            if busy_key_count:
+                busy_keys[ref] = busy_key_count
+    unread_keys = unread_keys_of(busy_keys)
     unread = max(0, len(kinds_and_names) - OBJECTS_READ) + sum(unread_keys.values())
-    return NamespaceSnapshot(namespace, tuple(statuses), unread=unread, unread_keys=unread_keys)
+    return NamespaceSnapshot(namespace, tuple(statuses), unread=unread, unread_keys=unread_keys, busy_keys=busy_keys)
+
+
+def unread_keys_of(busy_keys: Mapping[ObjectRef, int]) -> dict[ObjectRef, int]:
+    """Return how many busy keys `read_object` leaves out, for each object with more than it reads."""
+    return {ref: count - KEYS_READ for ref, count in busy_keys.items() if count > KEYS_READ}
 
 
 def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[ObjectRef] = ()) -> Flow[NamespaceSnapshot]:
@@ -214,6 +223,7 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
         notes=notes,
         unread=snapshot.unread,
         unread_keys=snapshot.unread_keys,
+        busy_keys=snapshot.busy_keys,
         failed_waits=failed_waits,
         unknown_pods=unknown_pods,
         origins=pod_origins,
@@ -355,18 +365,18 @@ def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> F
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:
     """Read an object and, if it is keyed, its busy keys, its recently failed keys, and the key `named`.
 
-    Return their statuses, and the number of busy keys that were not read. Raises `NotFound`, `Unavailable`.
+    Return their statuses, and the number of all its busy keys. Raises `NotFound`, `Unavailable`.
     """
     kind = Kind(ref.kind)
     status = yield from READERS[kind](ObjectKeys(ref.namespace, kind, ref.name), waiters=WAITERS_READ)
     if not status.spec.keyed:
         return [status], 0
-    keys, unread = yield from _read_keys(ref, named)
-    return [status, *sorted(keys, key=lambda key: key.key)], unread
+    keys, busy_count = yield from _read_keys(ref, named)
+    return [status, *sorted(keys, key=lambda key: key.key)], busy_count
 
 
 def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
-    """Read an object's busy keys, its recently failed keys, and the key `named`. Count the busy keys not read."""
+    """Read an object's busy keys, its recently failed keys, and the key `named`. Count all its busy keys."""
     kind = Kind(ref.kind)
     object_keys = ObjectKeys(ref.namespace, kind, ref.name)
     busy_keys = yield from read_keys(object_keys, KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ)
@@ -386,7 +396,7 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
         with suppress(NotFound):
             keys = ObjectKeys(ref.namespace, kind, ref.name, key)
             statuses.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
-    return statuses, max(0, busy_keys.busy - KEYS_READ)
+    return statuses, busy_keys.busy
 
 
 def read_wait_notes(namespace: str) -> Flow[WaitNotes]:
