@@ -108,6 +108,8 @@ class Cause(Model):
     advice: str = field(default="", metadata=text_shape("How to avoid such a wait next time.", sparse=True))
     deadlock: Deadlock | None = field(default=None, metadata=internal())
     """The cycle of waits, if the cause is a deadlock."""
+    key: str = field(default="", metadata=internal())
+    """A text by which a live display finds the cause again after its sentence or its position has changed."""
 
     @property
     def is_over(self) -> bool:
@@ -278,6 +280,7 @@ class Diagnosis:
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
             advice=advice_on_crashes(evidence) if root.type == "crashing" else advice_for(self._graph, waits),
             deadlock=evidence[0] if root.type == "deadlock" else None,
+            key=_key_of(root, evidence),
         )
 
     def _blocked_statuses(self, behind: Iterable[Node]) -> list[Status]:
@@ -344,6 +347,17 @@ class Diagnosis:
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
+
+
+def _key_of(root: Root, evidence: list[Any]) -> str:
+    """Return the `key` of a root's cause."""
+    name = root.name
+    first_evidence = evidence[0] if evidence else None  # a missing controller may have none
+    # The name of such a root has the progress of the awaited object, such as `1/3 completions`.
+    if isinstance(first_evidence, Unmet) and first_evidence.outlook == "pending":
+        check = first_evidence.check
+        name = f"{check.ref} {check.state} {check.value} {first_evidence.run}"
+    return f"{root.type} {root.namespace} {name}"
 
 
 def _needs_rerun(node: Node) -> TypeGuard[FailedWork | FailedJob]:
