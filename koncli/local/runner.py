@@ -223,7 +223,7 @@ class Runner:
 
         # Set up what the controller and Kubernetes do in a cluster.
         # Guests are the namespaces that may use another's locks. An external Redis gets them from its own controller.
-        guests = GuestLists(k, {} if is_external else self.documents.namespaces.declared)
+        guests = GuestLists(k, None if is_external else self.documents)
         await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
         self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)

@@ -6,6 +6,8 @@ import json
 import re
 from typing import TYPE_CHECKING
 
+import pytest
+
 from koncli.ui.links import holder_url, url
 from konductor_core.flows.maintenance.guests import note_hosts
 from tests.local.running import job, konductor
@@ -49,9 +51,13 @@ def run_a_guest(local: Local, *namespaces: Manifest) -> Running:
     return local.start(*namespaces, mutex, load, args=("--ui", "-n", "team-a"))
 
 
-def test_the_pages_of_a_guest_show_its_wait_as_explain_and_top_do(local: Local, cli: Cli, page: Page) -> None:
+@pytest.mark.parametrize("is_declared", [True, False])
+def test_the_pages_of_a_guest_show_its_wait_as_explain_and_top_do(
+    local: Local, cli: Cli, page: Page, *, is_declared: bool
+) -> None:
     metadata = {"name": "warehouse", "annotations": {"konductor.io/shared-with": "team-a, team-b"}}
-    run = run_a_guest(local, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}] if is_declared else []
+    run = run_a_guest(local, *namespaces)
     redis_url = re.findall(r"redis://\S+", run.wait_for("embedded Valkey"))[0]
     page.goto(run.wait_for("watch the run at ").split()[-1])
 

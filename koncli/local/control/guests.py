@@ -17,18 +17,20 @@ from konductor_core.values.durations import HEARTBEAT, SECOND
 from konductor_core.values.guests import listed
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
+    from koncli.local.manifests.documents import Documents
     from konductor_core import AsyncKonductor
-    from konductor_core.check.documents import Document
 
 
 class GuestLists:
-    """Keeps the lists of guests and of hosts in Redis. `declared` has the Namespace document of each host."""
+    """Keeps the lists of guests and of hosts in Redis. Without `documents`, it writes nothing.
 
-    def __init__(self, k: AsyncKonductor, declared: Mapping[str, Document]) -> None:
+    A namespace without a Namespace document counts as shared with all pods that acquire there.
+    """
+
+    def __init__(self, k: AsyncKonductor, documents: Documents | None) -> None:
         self._k = k
-        self._declared = declared
+        self._declared = documents.namespaces.declared if documents else {}
+        self._pods = documents.pod_specs if documents else []
 
     async def note(self) -> None:
         """Write the lists. Raises `Unavailable` without Redis."""
@@ -38,6 +40,10 @@ class GuestLists:
             await self._k.driver.run(note_guests(host, guests))
             for guest in guests - {host}:
                 hosts_by_guest[guest].add(host)
+        for pod in self._pods:
+            host = pod.requested.acquire_namespace
+            if pod.is_guest and host not in self._declared:
+                hosts_by_guest[pod.namespace].add(host)
         for guest, hosts in hosts_by_guest.items():
             await self._k.driver.run(note_hosts(guest, hosts))
 
