@@ -63,6 +63,7 @@ def test_the_pages_of_a_guest_show_its_wait_as_explain_and_top_do(
 
     expect(page.locator("path.line.now title")).to_have_text(["load waits for warehouse/mutex/db"])
     expect(page.locator("path.line")).to_have_count(1)
+    expect(page.get_by_role("region", name="Timeline")).to_contain_text("an object of this namespace")
     page.locator("svg.graph a").filter(has_text="held by").click()
     expect(page).to_have_title("mutex/db · warehouse")
 
