@@ -116,7 +116,10 @@ def test_nights_that_overlap_have_their_own_numbers_and_monday_waits_for_its_lat
     )
     assert wednesday <= monday
     last, *before = decided(k, run="2026-12-14")
-    assert last.startswith("report-monday was the last: it held mutex/totals for")
+    # With `koncli exec`, the app ends after the release of its lock.
+    assert last.startswith(
+        f"report-monday was the last: it {'held mutex/totals' if 'annotated' in style else 'worked'}"
+    )
     assert before[0].startswith("report-monday waited")
 
 

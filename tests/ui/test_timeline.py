@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from koncli.ui.state import State
 from koncli.ui.views import timeline
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
@@ -40,3 +42,15 @@ def test_a_run_has_only_its_own_pods_even_if_they_have_used_no_object():
 def test_a_pod_without_a_recorded_end_does_not_stretch_an_old_run():
     pods = {"a": Origin("Job", "extract", started_ms=START)}
     assert shown(pods, on("barrier/b", (5, "arrived", "extract"))) == ("5s", [("extract", "worked 5s")])
+
+
+@pytest.mark.parametrize("unfinished,is_shown", [("side-1", True), ("load-1", False)])
+def test_the_critical_path_is_shown_once_the_pipeline_has_ended_even_if_an_unrelated_job_runs_on(unfinished, is_shown):
+    pods = {"load-1": ran("load", 2, 9), "side-1": ran("side", 0, 5)}
+    pods[unfinished] = pods[unfinished]._replace(ended_ms=0, result=Result())
+    barrier = on("barrier/b", (2, "arrived", "extract"), (2, "waited", "load-1", since(0)), (2, "opened"))
+    release = [] if unfinished == "side-1" else [(5, "released", "side-1")]
+    mutex = on("mutex/m", (0, "created"), (0, "granted", "side-1"), *release)
+    state = replace(State.at(NOW, NamespaceSnapshot("etl", (), origins=pods)), histories=dict([barrier, mutex]))
+    view = timeline.view(state, {})
+    assert (view["chain"][0].activity.actor, view["has_pipeline_ended"]) == ("load-1", is_shown)

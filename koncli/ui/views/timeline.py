@@ -145,6 +145,7 @@ def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
         "taken": about(scale.end_ms - scale.start_ms),
         "scale": scale,
         "chain": chain,
+        "has_pipeline_ended": chain[0].activity.end_ms is not None,  # an unrelated Job may keep the run going
         "rows": rows,
         "more": len(actors) - len(rows),
         "every": f"?{urlencode({'run': run.name, 'all': 1})}",

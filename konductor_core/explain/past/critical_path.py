@@ -1,7 +1,7 @@
 """Answers "why did this run end so late, or what holds it up now?" A *run* is one execution of a pipeline.
 
-The method is a walk back in time. It starts at the activity that ended last, and goes to that actor's last wait. From
-there it goes to the actor that ended the wait, to that one's last wait or work, and so on. For example:
+The method is a walk back in time. It starts at the last activity of the pipeline's Jobs, and goes to that actor's last
+wait. From there it goes to the actor that ended the wait, to that one's last wait or work, and so on. For example:
 
     report   was the last: it arrived at barrier/done
     report   waited 5m for mutex/db, until load released it
@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.participants import Absent
 from konductor_core.explain.past.activity_text import activity_text
-from konductor_core.explain.past.runs import end_of, of_jobs
+from konductor_core.explain.past.pipeline import pipeline_activities
+from konductor_core.explain.past.runs import end_of
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.values.durations import SECOND
@@ -39,7 +40,7 @@ __all__ = ["PathStep", "critical_path"]
 LINKS_MOST: Final = 30
 """The most steps of a path."""
 LEAST_SHARE: Final = 0.01
-"""A wait that took a smaller part of the run did not decide its end."""
+"""A wait that took a smaller part of the pipeline's time did not decide its end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +52,7 @@ class PathStep:
 
 
 def critical_path(run: Run, past: History, graph: WaitGraph) -> list[PathStep]:
-    """Return the path, from what ended last back to the beginning. It may pass through activities of other runs."""
+    """Return the path, from the pipeline's end back to the beginning. It may pass through unrelated Jobs and runs."""
     return list(_Search(run, past, graph).links())
 
 
@@ -71,7 +72,10 @@ class _Search:
                 self._waits[activity.actor].append(activity)
         self._work = {activity.actor: activity for activity in past.activities if activity.kind == "worked"}
         self._holds = past.holds
-        self._min_wait_ms = LEAST_SHARE * (self._end_or_now(run.end_ms) - run.start_ms)
+        self._pipeline = pipeline_activities(run, past, graph)
+        start_ms = min(activity.start_ms for activity in self._pipeline)
+        end_ms = max(self._end_or_now(end_of(activity)) for activity in self._pipeline)
+        self._min_wait_ms = LEAST_SHARE * (end_ms - start_ms)
 
     def _end_or_now(self, end_ms: int | None) -> int:
         return self._now_ms if end_ms is None else end_ms
@@ -90,10 +94,8 @@ class _Search:
 
     def _predecessor(self, activity: Activity) -> Activity | None:
         """Return the wait or work that decided when an activity ended, or None at the beginning."""
-        if activity.kind == "worked":  # Kubernetes rounds its end down, so a wait may seem to end up to a second later
-            return self._last_wait(activity.actor, self._end_or_now(activity.end_ms) + SECOND)
         if activity.kind != "waited":
-            return self._last_wait(activity.actor, self._end_or_now(end_of(activity)))
+            return self._last_wait(activity.actor, self._latest_end_ms(activity))
         if activity.is_condition and activity.ref.kind not in set(Kind):
             return self._of_workload(activity)
         if activity.end_ms is None:
@@ -109,14 +111,23 @@ class _Search:
         return work if is_working else wait
 
     def _start(self) -> Activity:
-        """Return what ended last. If the run has not ended, return the longest wait, else the longest lease or work."""
-        activities = of_jobs(self._run.activities, self._graph.origins)
-        if self._run.end_ms is None:
-            ongoing = (activity for activity in activities if end_of(activity) is None)
+        """Return what the pipeline did last. Before its end, return its longest wait, else a lease or work."""
+        if ongoing := [activity for activity in self._pipeline if end_of(activity) is None]:
             return min(ongoing, key=lambda activity: (activity.kind != "waited", activity.start_ms))
         # Leave out holds: a hold ends after its last Job, so the path would always start there instead of at that Job.
-        without_holds = [activity for activity in activities if activity.actor not in self._holds]
-        return max(without_holds or activities, key=lambda activity: (end_of(activity) or 0, activity.start_ms))
+        activities = [activity for activity in self._pipeline if activity.actor not in self._holds] or self._pipeline
+        last_actor = max(activities, key=lambda activity: (self._latest_end_ms(activity), activity.start_ms)).actor
+
+        def lateness(activity: Activity) -> tuple[int, bool, int]:
+            # A release or an arrival follows the work, even if both have the same time.
+            return end_of(activity) or 0, activity.kind in {"held", "arrived"}, activity.start_ms
+
+        return max((activity for activity in activities if activity.actor == last_actor), key=lateness)
+
+    def _latest_end_ms(self, activity: Activity) -> int:
+        """Return the latest time at which an activity may have ended. Kubernetes rounds the end of work down."""
+        rounding_ms = SECOND if activity.kind == "worked" else 0
+        return self._end_or_now(end_of(activity)) + rounding_ms
 
     def _holds_of(self, actor: str) -> Iterator[str]:
         """Yield the holds that have waited on behalf of a pod or a step. Other runs may have steps of the same name."""
@@ -176,13 +187,7 @@ class _Search:
             is_during = activity.start_ms <= until_ms and self._end_or_now(activity.end_ms) + SECOND >= wait.start_ms
             if is_awaited and is_during and activity.kind in {"worked", "waited"}:
                 candidates.append(activity)
-
-        def latest_end_ms(activity: Activity) -> int:
-            # A pod works after its waits, although the rounded end of its work may seem earlier.
-            rounding_ms = SECOND if activity.kind == "worked" else 0
-            return self._end_or_now(activity.end_ms) + rounding_ms
-
-        return max(candidates, key=latest_end_ms, default=None)
+        return max(candidates, key=self._latest_end_ms, default=None)
 
     def _opener(self, wait: Activity) -> str:
         """Return the actor that has met the last condition of a gate, or a condition of `wait-for`; or ""."""

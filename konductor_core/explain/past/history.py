@@ -14,14 +14,16 @@ import re
 from bisect import bisect_right
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
+from functools import partial
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
-from konductor_core.explain.past.wait_for import activities_of_conditions
+from konductor_core.explain.past.stage_work import work_of_stages
+from konductor_core.explain.past.wait_for import waits_for_conditions
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
@@ -75,9 +77,11 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     refs = {*events, *awaited, *(held.ref for held in graph.leases())}
     replays = [Replay(ref, events.get(ref, ()), graph) for ref in refs]
     recorded = [activity for replay in replays for activity in replay.activities]
-    recorded += activities_of_conditions(graph)
+    recorded += waits_for_conditions(graph)
+    pod_of = partial(_pod_of, _pods_by_holder(replays, graph))
+    recorded += list(work_of_stages(graph, recorded, pod_of))
 
-    resolver = _ActorResolver(recorded, replays, graph)
+    resolver = _ActorResolver(recorded, pod_of, graph)
     resolved = [resolver.named(activity) for activity in recorded]
     actor_by_name = {before.actor: after.actor for before, after in zip(recorded, resolved, strict=True)}
     unkeyed_replays = [replay for replay in replays if not replay.ref.key]
@@ -98,14 +102,27 @@ def _order(activity: Activity) -> tuple[int, str, str]:
     return activity.start_ms, activity.actor, activity.ref.id
 
 
+def _pods_by_holder(replays: Iterable[Replay], graph: WaitGraph) -> dict[str, str]:
+    pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod}
+    pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod}
+    for replay in replays:
+        pods |= replay.pods
+    return pods
+
+
+def _pod_of(pods_by_holder: Mapping[str, str], holder: str) -> str:
+    """Return the pod of a holder, or else the holder's name without the suffix of its request."""
+    if pod := pods_by_holder.get(holder):
+        return pod
+    match = _HOLDER_WITH_SUFFIX.fullmatch(holder)
+    return match[1] if match else holder
+
+
 class _ActorResolver:
     """Replaces the names of holders and arrivals with those of their pods, where these are known."""
 
-    def __init__(self, activities: Iterable[Activity], replays: Iterable[Replay], graph: WaitGraph) -> None:
-        self._pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod}
-        self._pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod}
-        for replay in replays:
-            self._pods |= replay.pods
+    def __init__(self, activities: Iterable[Activity], pod_of: Callable[[str], str], graph: WaitGraph) -> None:
+        self._pod = pod_of
         first_start_ms: dict[str, int] = {}
         for activity in activities:
             if activity.kind not in BY_JOB:
@@ -116,13 +133,6 @@ class _ActorResolver:
         """By Job or index: its pods, each after the start of its first activity, the oldest first."""
         for actor, start_ms in sorted(first_start_ms.items(), key=lambda item: item[1]):
             self._jobs[graph.origins.of(actor).work].append((start_ms, actor))
-
-    def _pod(self, holder: str) -> str:
-        """Return the pod of a holder, or else the holder's name without the suffix of its request."""
-        if pod := self._pods.get(holder):
-            return pod
-        match = _HOLDER_WITH_SUFFIX.fullmatch(holder)
-        return match[1] if match else holder
 
     def _pod_of_arrival(self, name: str, at_ms: int) -> str:
         """Return the pod that has arrived under a Job's name: the last one to become active by `at_ms`, else the first.

@@ -18,6 +18,7 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.history import BY_JOB
+from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.values.durations import MINUTE, date_time
 
 if TYPE_CHECKING:
@@ -113,6 +114,13 @@ def _run(key: str, members: Sequence[Activity], origins: Origins) -> Run:
     )
 
 
+def _recorded_run(pod: str, origins: Origins) -> str:
+    """Return the key that a pod's first keyed wait names, such as `monday` in `barrier/loaded/monday`; else its run."""
+    targets = origins.pods[pod].waits_at if pod in origins.pods else ()
+    latches = (named_object(target, "default") for target in targets)
+    return next((latch.key for latch in latches if latch and latch.key), origins.run_of(pod))
+
+
 class _RunFinder:
     """Finds the run to which an actor belongs at a time: that of its nearest arrival, else of its nearest wait.
 
@@ -136,7 +144,7 @@ class _RunFinder:
         keys = {key for moments in self._runs_by_job.values() for _, key in moments}
         keys.update(origin.run for origin in self._origins.pods.values() if origin.awaits and origin.run)
         holds = {actor: [(hold.since_ms, hold.run)] for actor, hold in past.holds.items() if hold.run in keys}
-        recorded = {actor: self._origins.run_of(actor) for actor in past.actors.values()}
+        recorded = {actor: _recorded_run(actor, past.origins) for actor in past.actors.values()}
         pods = {actor: [(0, run)] for actor, run in recorded.items() if run in keys}
         # The later sources override the earlier ones. Each has a list of (time, run) for an actor.
         self._runs_by_actor = {**pods, **holds, **waits, **arrivals}
@@ -164,10 +172,14 @@ def _split_by_time(activities: Sequence[Activity], past: History) -> list[list[A
     spans += [(start_ms, end_ms, None) for start_ms, end_ms in past.arriving]
     groups: list[list[Activity]] = []
     last_ms = -inf
+    # The last Job of a pipeline often resets its barriers for the next run, so work does not bridge a reset.
+    last_event_ms = -inf
     for start_ms, end_ms, activity in sorted(spans, key=lambda span: span[:2]):
-        if start_ms > last_ms + PAUSE or _has_reset(past, last_ms, start_ms):
+        if start_ms > last_ms + PAUSE or _has_reset(past, last_event_ms, start_ms):
             groups.append([])
         last_ms = max(last_ms, end_ms)
+        is_work = activity is not None and activity.kind == "worked"
+        last_event_ms = max(last_event_ms, start_ms if is_work else end_ms)
         if activity:
             groups[-1].append(activity)
     groups = [group for group in groups if group]

@@ -1,4 +1,4 @@
-"""Finds the waits of `wait-for` for a timeline, and the work of the Jobs on both sides. Does no I/O.
+"""Finds the waits of `wait-for` for a timeline. Does no I/O.
 
 If `report` waits for `job/load`, no object of Konductor has an event about that. So ended waits come from the pods'
 *origins*, which are the controller's records of them, and ongoing waits from the wait graph.
@@ -17,32 +17,23 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.explain.live.graph import WaitGraph
-    from konductor_core.values.origins import Origin
 
-__all__ = ["activities_of_conditions"]
+__all__ = ["job_of", "ref_of", "waits_for_conditions"]
 
 
-def activities_of_conditions(graph: WaitGraph) -> list[Activity]:
-    """Return the ended and the present waits, and the work of the Jobs that have waited or were awaited."""
-    waits = [*_ended_waits(graph), *_present_waits(graph)]
-    awaited = {wait.job for wait in waits}
-    work = [
-        _work(graph.namespace, pod, origin)
-        for pod, origin in graph.origins.pods.items()
-        # Only Jobs count. A Deployment's pod never finishes, so its work would keep a pipeline's run from ending.
-        if origin.kind == "Job" and origin.started_ms and (origin.awaits or origin.name in awaited)
-    ]
-    return [*waits, *work]
+def waits_for_conditions(graph: WaitGraph) -> list[Activity]:
+    """Return the ended and the present waits of `wait-for`."""
+    return [*_ended_waits(graph), *_present_waits(graph)]
 
 
 def _ended_waits(graph: WaitGraph) -> Iterator[Activity]:
     for pod, origin in graph.origins.pods.items():
         for wait in origin.waited:
-            ref = _ref_of(wait.target, graph.namespace)
+            ref = ref_of(wait.target, graph.namespace)
             outcome = "met" if wait.is_met else "cancelled"
             cause = Trigger(wait.until_ms, "met") if wait.is_met else None
             start_ms = min(origin.created_ms, wait.until_ms)
-            job = wait.job or _job_of(ref)
+            job = wait.job or job_of(ref)
             yield Activity(
                 pod, ref, "waited", start_ms, wait.until_ms, outcome, cause=cause, is_condition=True, job=job
             )
@@ -52,20 +43,12 @@ def _present_waits(graph: WaitGraph) -> Iterator[Activity]:
     for wait in graph.waits():
         if wait.condition:
             selected_jobs = wait.condition.jobs
-            job = selected_jobs[0] if selected_jobs else _job_of(wait.ref)
+            job = selected_jobs[0] if selected_jobs else job_of(wait.ref)
             yield Activity(wait.actor, wait.ref, "waited", wait.since_ms, None, is_condition=True, job=job)
 
 
-def _work(namespace: str, pod: str, origin: Origin) -> Activity:
-    """Return the time in which a pod's app has run, from the end of its last wait at the earliest."""
-    # Kubernetes rounds times down to seconds, so `started_ms` alone may lie before the end of the pod's wait.
-    start_ms = max([origin.started_ms, *(wait.until_ms for wait in origin.waited)])
-    end_ms = None if origin.is_live else max(start_ms, origin.ended_ms)
-    return Activity(pod, ObjectRef("Pod", namespace, pod), "worked", start_ms, end_ms, origin.result.state)
-
-
-def _ref_of(target: str, namespace: str) -> ObjectRef:
-    """Parse the target of an ended wait into a reference whose `id` is that text, so that the timeline can show it.
+def ref_of(target: str, namespace: str) -> ObjectRef:
+    """Parse the target of a wait into a reference whose `id` is that text, so that the timeline can show it.
 
     barrier/ready   → the reference of that Konductor object
     job/load        → kind `job`, name `load`
@@ -82,6 +65,6 @@ def _ref_of(target: str, namespace: str) -> ObjectRef:
     return ObjectRef(kind, namespace, name)
 
 
-def _job_of(ref: ObjectRef) -> str:
+def job_of(ref: ObjectRef) -> str:
     """Return the name of the Job that a reference names, or "" for a selector or another kind."""
     return ref.name if ref.kind.lower() == "job" and not is_selector(ref.name) else ""

@@ -309,7 +309,8 @@ def test_a_pod_that_found_its_barrier_open_belongs_to_its_recorded_run(monday):
         on("barrier/extracted/tuesday", (5, "arrived", "extract"), (5, "opened")),
         on("mutex/m", (0, "created"), (6, "granted", "report-x7k2p"), (8, "released", "report-x7k2p")),
     ]
-    graph = WaitGraph(NamespaceSnapshot("etl", (), origins={"report-x7k2p": Origin("Job", "report", run="tuesday")}))
+    origin = Origin("Job", "report", run="tuesday", waits_at=("barrier/extracted/tuesday",))
+    graph = WaitGraph(NamespaceSnapshot("etl", (), origins={"report-x7k2p": origin}))
     found = history(dict(events), graph)
     assert [run.name for run in runs(found)] == ["tuesday", "monday"]
     assert sentences(runs(found)[0], (found, graph)) == ["report-x7k2p was the last: it held mutex/m for 2s"]
