@@ -44,6 +44,13 @@ class Failure:
     pod: Pod | None
     """The pod that caused the failure, if there is one."""
 
+    @classmethod
+    def of(cls, workload: PodOwner | Pod) -> Failure:
+        """Return the failure of a bare Pod or another workload. A Job need not have ended: it may still try again."""
+        if isinstance(workload, Pod):
+            return cls(_reference(workload), workload.reason or "failed", workload)
+        return cls(workload.reference, workload.reason or "a pod has failed", workload.failed_pod())
+
 
 class LocalCluster:
     """The Jobs, Deployments, Pods and their like of a run, all started together as `kubectl apply` does."""
@@ -192,18 +199,13 @@ class LocalCluster:
         await owner.run()
         await self._report(owner.pods)
         self._events.changed()
-        failure = None
-        if owner.phase == FAILED:
-            failure = Failure(owner.reference, owner.reason, owner.failed_pod())
-        self._note_end(owner, failure)
+        self._note_end(owner, Failure.of(owner) if owner.phase == FAILED else None)
 
     async def _run_pod(self, pod: Pod) -> None:
         """Run a bare Pod to its end, and record how it ended."""
         await self._run(pod)
-        failure = None
-        if pod.phase != SUCCEEDED and not pod.deleted:
-            failure = Failure(_reference(pod), pod.reason or "failed", pod)
-        self._note_end(pod, failure)
+        has_failed = pod.phase != SUCCEEDED and not pod.deleted
+        self._note_end(pod, Failure.of(pod) if has_failed else None)
 
     def _note_end(self, workload: PodOwner | Pod, failure: Failure | None) -> None:
         self._ends[workload] = failure

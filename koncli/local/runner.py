@@ -23,6 +23,7 @@ from koncli.local.containers.process import Exit, Launch, Process, allowed_mode
 from koncli.local.containers.provided import Provided
 from koncli.local.control.conditions import LocalWaitForTracker
 from koncli.local.control.controller import LocalController
+from koncli.local.control.culprits import trace_failure
 from koncli.local.control.gates import GateLoop
 from koncli.local.control.guests import GuestLists
 from koncli.local.control.holds import HoldLoop
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
 
     from koncli.local.display.view import LinesView
     from koncli.local.manifests.documents import Documents
+    from koncli.local.pipeline import Failure
 
 _TICK_S = 0.125
 """Seconds between two redraws of the view."""
@@ -250,7 +252,7 @@ class Runner:
 
         # Run the pods, and then stop those that are left.
         try:
-            outcome = await self._until_over(cluster, self._standstill, background)
+            outcome = await self._until_over(k, cluster, self._standstill, background)
             if self._outcome is None:  # after a signal, stop without waiting for Redis
                 with contextlib.suppress(Unavailable):
                     await gates.evaluate_now()  # its loop may not have seen the change that has ended the run
@@ -261,6 +263,7 @@ class Runner:
                 self.view.say(outcome.text, is_failure=outcome.is_failure)
             if unfinished := cluster.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
+            controller.is_stopping = True
             await cluster.stop("the run is over")
             with contextlib.suppress(Unavailable):  # without Redis, the `hold-until` locks expire by their TTL
                 await holds.tend(is_over=True)
@@ -278,7 +281,7 @@ class Runner:
         return outcome
 
     async def _until_over(
-        self, cluster: LocalCluster, standstill: Standstill, background: list[asyncio.Task[None]]
+        self, k: AsyncKonductor, cluster: LocalCluster, standstill: Standstill, background: list[asyncio.Task[None]]
     ) -> Outcome:
         """Run the pods until they complete or fail, the run is ended early, or `--timeout` passes."""
         cluster_task = asyncio.create_task(cluster.run())
@@ -296,11 +299,23 @@ class Runner:
         for task in done:
             task.result()  # raise the error that has ended a background loop, without which pods would wait for ever
         if cluster_task in done:
-            return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
+            if cluster.failure is None:
+                return completed(cluster, self.took)
+            return failed(await self._culprit(k, cluster, cluster.failure))
         if early_end.done() and not early_end.cancelled():
             return self._outcome or UNREAD  # only a broken output ends the run early without an outcome
         await standstill.explain("when the time was over")
         return timed_out(self.options.timeout_ms or 0, cluster.unfinished())
+
+    async def _culprit(self, k: AsyncKonductor, cluster: LocalCluster, first_failure: Failure) -> Failure:
+        """Return the failure that has caused the first one, or that one itself. Say so if its workload only waited."""
+        try:
+            culprit, causes = await trace_failure(k, cluster, first_failure)
+        except Unavailable:
+            return first_failure
+        for cause in causes:
+            self.say(f"{first_failure.what} has failed in its wait. Cause: {cause}")
+        return culprit
 
     async def _stay(self, outcome: Outcome, still_running: list[str]) -> Outcome:
         """Print the outcome and wait for a signal, for `--stay`. The signal does not change the exit code."""

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from koncli.local.workloads.jobs import Job
     from konductor_core import AsyncKonductor
+    from konductor_core.models import Failure
     from konductor_core.rules.arrivals.attempts import ArrivalTarget
     from konductor_core.rules.arrivals.participants import Entry
     from konductor_core.values.identity import ObjectRef
@@ -114,7 +115,7 @@ class LocalArrivals:
             return
         # Failed participants cost the object some arrivals. Read its status, to say whether it has failed over that.
         if status := await self._k.driver.run(gated_waiters.latch(keys)):
-            cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
+            cause = _describe([failure for failure in failures if failure.needs_action])
             what = "has failed" if status.phase == "Failed" else "cannot open"
             self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
 
@@ -136,3 +137,13 @@ class LocalArrivals:
             kind = "job" if pod.is_template else "pod"
             cause = f"{kind} {prefix}{pod.name} has ended"
             self._say(f"{prefix}{keys.id}: {result.summary}{result.remark}{failure_remark} ({cause})")
+
+
+def _describe(failures: Sequence[Failure]) -> str:
+    """Describe one of an object's failed participants, if possible one that has not merely waited."""
+    failure = min(failures, key=lambda failure: bool(failure.waited_for), default=None)
+    if failure is None:
+        return "a Job has failed"
+    if failure.waited_for:
+        return f"{failure.shown} has failed in its wait for {', '.join(failure.waited_for.split())}"
+    return failure.summary

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
-from konductor_core.pods.annotations import STOPPED
+from konductor_core.pods.annotations import SCHEDULING_GATE, STOPPED
 from konductor_core.pods.grants import RELEASED
 from konductor_core.pods.parsed_annotations import WHEN_READY
 from konductor_core.values.durations import rfc3339
-from konductor_core.values.kube_objects import JOB_NAME, JOB_UID
+from konductor_core.values.kube_objects import JOB_NAME, JOB_UID, is_own_container
 
 if TYPE_CHECKING:
     from koncli.local.pods.pod import ContainerRun, Pod
@@ -51,6 +51,7 @@ def job_body(job: Job) -> dict[str, Any]:
             "ready": sum(pod.ready for pod in job.pods),
             "succeeded": job.succeeded,
             "completedIndexes": ",".join(map(str, sorted(job.completed_indexes))),
+            "failedIndexes": ",".join(map(str, sorted(job.failed_indexes))),
             "conditions": [end_condition] if job.phase in {COMPLETE, FAILED} else [],
         },
     }
@@ -88,11 +89,13 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
         },
         "spec": {
             "restartPolicy": pod.spec.restart_policy,
+            "schedulingGates": [] if pod.is_scheduled else [{"name": SCHEDULING_GATE}],
             "initContainers": list(map(_container, pod.spec.init)),
             "containers": list(map(_container, pod.spec.apps)),
         },
         "status": {
             "phase": pod.phase,
+            "reason": pod.status_reason,
             "conditions": [{"type": "Ready", "status": str(pod.ready), "lastTransitionTime": _timestamp(pod.ended)}],
             "initContainerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.init],
             "containerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.apps],
@@ -126,9 +129,15 @@ def _container_status(run: ContainerRun) -> dict[str, Any]:
     started_at = {} if run.started is None else {"startedAt": _timestamp(run.started)}
     if run.exit is None:  # it is waiting or running
         return {**status, "state": {run.phase: started_at}}
-    terminated = {
-        "terminated": {**started_at, "exitCode": run.exit.code, "reason": "StartError" if run.exit.error else ""}
+    end = {
+        "exitCode": run.exit.code,
+        "reason": "StartError" if run.exit.error else "",
+        "finishedAt": _timestamp(run.ended),
     }
+    # Konductor's containers have `terminationMessagePolicy: FallbackToLogsOnError`. Their error names the failed wait.
+    if run.exit.code and is_own_container(run.container.name):
+        end["message"] = "\n".join(run.tail)
+    terminated = {"terminated": started_at | end}
     if run.phase == "backoff":
         return {**status, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": terminated}
     return {**status, "state": terminated}

@@ -61,6 +61,7 @@ class LocalWaitForTracker:
                 pod.waited += ended_waits(before, unmet, namespace, now_ms)
                 self._since_ms.setdefault(pod, now_ms)
             pod.unmet = unmet
+            pod.conditions_judged.set()
             if not pod.unmet:
                 pod.conditions_met.set()
                 continue

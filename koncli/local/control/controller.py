@@ -11,11 +11,12 @@ import asyncio
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.local.control.arrivals import LocalArrivals
 from koncli.local.control.bodies import pod_body
-from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.conditions.wait_for import ended_waits
+from konductor_core.errors import KonductorError, Unavailable, WaitTimeout
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
@@ -32,9 +33,18 @@ if TYPE_CHECKING:
     from koncli.local.control.objects import RunObjects
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
+    from konductor_core.values.origins import Origin
 
 _POLL_S: Final = 0.25
 """Seconds between two checks of a pod, or of the state files that its keeper writes."""
+
+
+class _FailedWait(NamedTuple):
+    """Why a pod never passes its scheduling gate."""
+
+    reason: str
+    """The `status.reason` that the controller gives such a pod."""
+    message: str
 
 
 class LocalController:
@@ -59,9 +69,12 @@ class LocalController:
         self._is_over = is_over
         self._keep = keep
         self.arrivals = LocalArrivals(k, objects.namespaces, say, is_over)
+        self.is_stopping = False
+        """True once the runner deletes the remaining pods."""
 
     async def run(self, pod: Pod) -> None:
         """Schedule a pod, run it until it ends, and clean up after it."""
+        pod.started = time.monotonic()
         await self._publish(pod)
         await self.arrivals.report([pod])
         await self._schedule(pod)
@@ -83,11 +96,21 @@ class LocalController:
     async def _publish(self, pod: Pod) -> None:
         """Store the pod's *origin* in Redis: its workload, times and result, which explanations and histories show."""
         parsed = pods.Pod.of(pod_body(pod))
-        parsed = replace(parsed, origin=parsed.origin._replace(waited=tuple(pod.waited), is_local=True))
+        parsed = replace(parsed, origin=self._completed(parsed.origin, pod))
         with suppress(Unavailable):  # without the origin, explanations guess the pod's Job
             # A pod has a name as a holder in its own namespace, and one in the namespace of its locks.
             for namespace, name in parsed.names.items():
                 await self._k.driver.run(origins.publish(namespace, {name: parsed.origin_in(namespace)}))
+
+    def _completed(self, origin: Origin, pod: Pod) -> Origin:
+        """Return a pod's origin with what its status does not show: its waits for `wait-for`, and its deletion."""
+        waited = list(pod.waited)
+        if origin.ended_ms:  # the conditions that are still unmet show that the pod has only waited
+            unmet_waits = ended_waits(pod.unmet, (), pod.identity.namespace, origin.ended_ms)
+            waited += [wait._replace(is_met=False) for wait in unmet_waits]
+        # Or an external Redis would show the pods that were stopped with the run as failures that need a repair.
+        gone_ms = origin.ended_ms if pod.deleted and self.is_stopping else 0
+        return origin._replace(waited=tuple(waited), gone_ms=gone_ms, is_local=True)
 
     async def _publish_start(self, pod: Pod, ended: asyncio.Event) -> None:
         """Publish the pod when its app has started, and again when `early-release: ready` has released its leases."""
@@ -109,7 +132,6 @@ class LocalController:
         """Hold back a pod that has the scheduling gate until its waits have ended; fail it if one never can."""
         if not pod.gated:
             return
-        pod.started = time.monotonic()
         waiting = asyncio.create_task(self._wait(pod))
         stopping = asyncio.create_task(pod.until_stopping())
         await asyncio.wait({waiting, stopping}, return_when=asyncio.FIRST_COMPLETED)
@@ -121,22 +143,27 @@ class LocalController:
         pod.gated = False
         if waiting.cancelled():  # the pod is being deleted
             return
-        if why := waiting.result():
-            self._say(f"pod {pod.label} is never scheduled: {why}")
-            await pod.fail(f"SchedulingGated: {why}")
+        if failed_wait := waiting.result():
+            self._say(f"pod {pod.label} is never scheduled: {failed_wait.message}")
+            pod.status_reason = failed_wait.reason
+            await pod.fail(f"SchedulingGated: {failed_wait.message}")
+        else:
+            pod.is_scheduled = True
 
-    async def _wait(self, pod: Pod) -> str:
+    async def _wait(self, pod: Pod) -> _FailedWait | None:
         """Wait for the pod's `wait-for` conditions, and then for each object that its scheduling gate waits for.
 
-        Return an empty string once the pod can be scheduled, or the reason why it never can.
+        Return None once the pod can be scheduled, or the reason why it never can.
         """
         timeout_ms = pod.spec.requested.conditions_timeout_ms
+        # Or a short timeout could fail a pod whose conditions are met, or before it is known what the pod waits for.
+        await pod.until_conditions_judged()
         try:
-            # Wait at least a second, or a very short timeout would fail a pod before its conditions were first judged.
-            async with asyncio.timeout(None if timeout_ms is None else max(timeout_ms / 1000, 1)):
-                await pod.until_conditions_met()
+            async with asyncio.timeout(None if timeout_ms is None else timeout_ms / 1000):
+                await pod.conditions_met.wait()
         except TimeoutError:
-            return f"has waited {to_text(timeout_ms or 0)} for {pod.awaited or 'its conditions'}"
+            awaited = pod.awaited or "its conditions"
+            return _FailedWait("WaitTimedOut", f"has waited {to_text(timeout_ms or 0)} for {awaited}")
         k = self._k.in_namespace(pod.identity.namespace)
         for wait in pod.scheduling_gate.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
@@ -147,8 +174,8 @@ class LocalController:
                 handle = getattr(k, wait.kind.key)(ref.name, key=ref.key or None)  # such as `k.barrier(name)`
                 await handle.wait(timeout, **holder)
             except KonductorError as error:
-                return error.message
-        return ""
+                return _FailedWait("WaitTimedOut" if isinstance(error, WaitTimeout) else "WaitFailed", error.message)
+        return None
 
     async def _watch_main_containers(self, pod: Pod) -> None:
         """Arrive for a pod once its main containers (annotation `main-container`) succeed, even if others run on."""

@@ -65,6 +65,8 @@ class Standstill:
         for overview in overviews:
             prefix = f"{overview.namespace}: " if len(overviews) > 1 else ""
             lines += [f"  {prefix}{stuck.text}" for stuck in overview.stuck]
+            # The lines above may name a Job that has failed only in its wait for another.
+            lines += [f"  {prefix}Cause: {cause.text}" for cause in overview.causes if cause.type == "failed"]
         if not lines:
             return
         if all(pod.gated or any(_is_waiting(pod, overview) for overview in overviews) for pod in finite_pods):

@@ -254,6 +254,8 @@ def failed(failure: Failure) -> Outcome:
     """
     text = f"FAILED {failure.what}: {failure.reason}"
     run = failure.pod.failure() if failure.pod is not None else None
+    if failure.pod is not None and failure.pod.unmet:
+        return Outcome(1, f"{text}: pod {failure.pod.label} waited in vain for {failure.pod.awaited}", is_failure=True)
     if failure.pod is None or run is None:
         return Outcome(1, text, is_failure=True)
     where = f"pod {failure.pod.label}, container {run.container.name}"

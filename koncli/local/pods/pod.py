@@ -111,6 +111,8 @@ class Pod:
         self.phase = PENDING
         self.reason = ""
         """Why it was ended early, such as `DeadlineExceeded`. Empty if it was not."""
+        self.status_reason = ""
+        """The `status.reason` that it would have in a cluster, such as `WaitTimedOut`. Empty if it has none."""
         self.deleted = False
         """True if it was stopped before it ended by itself."""
         self.evicted = False
@@ -137,12 +139,16 @@ class Pod:
         # Locks do not count here: in a local run, a pod's own containers acquire them.
         self.gated = bool(self.scheduling_gate.conditions or self.scheduling_gate.waits)
         """True while the scheduling gate holds it back."""
+        self.is_scheduled = not self.gated
+        """True once it has passed the scheduling gate. It stays False for a pod that has ended behind the gate."""
         self.unmet: list[Unmet] = []
         """The conditions of `wait-for` that were not met when they were last judged."""
         self.waited: list[PastWait] = []
         """Its waits for conditions of `wait-for` that have ended, for its history."""
+        self.conditions_judged = asyncio.Event()
         self.conditions_met = asyncio.Event()
         if not self.scheduling_gate.conditions:
+            self.conditions_judged.set()
             self.conditions_met.set()
 
     @property
@@ -245,13 +251,13 @@ class Pod:
             self.stop_mark = stop.reason
         await self.fail(stop.reason)
 
-    async def until_conditions_met(self) -> None:
-        """Wait until the conditions of its `wait-for` are met.
+    async def until_conditions_judged(self) -> None:
+        """Wait until the conditions of its `wait-for` were judged once.
 
         It first announces a change, because that makes the runner judge the conditions of all pods.
         """
         self._events.changed()
-        await self.conditions_met.wait()
+        await self.conditions_judged.wait()
 
     async def until_stopping(self) -> None:
         """Wait until the pod is being deleted, or has ended."""
@@ -487,6 +493,7 @@ class Pod:
     async def _fail_at_deadline(self) -> None:
         await asyncio.sleep((self.spec.deadline_ms or 0) / 1000)
         self._expired = True
+        self.status_reason = "DeadlineExceeded"
         await self.fail("DeadlineExceeded")
 
     async def _stop_sidecars(self, tasks: list[asyncio.Task[None]]) -> None:

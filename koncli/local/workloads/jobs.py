@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.local.pods.pod import FAILED, STOPPED, SUCCEEDED, back_off_ms
 from koncli.local.pods.podspec import ExitCodes, PodSpec, read_exit_codes, read_pod
+from koncli.local.workloads.blame import pod_to_blame
 from koncli.local.workloads.owners import PodOwner, pod_name
 from konductor_core.values.durations import to_text
 
@@ -205,6 +206,11 @@ class JobProgress:
             self.failed_indexes.add(index)
         return f"failure {self._failures[index]} of {self.spec.index_limit + 1} of index {index}"
 
+    @property
+    def has_matched_fail_job(self) -> bool:
+        """True once a `FailJob` rule has failed the Job."""
+        return bool(self._reason)
+
     def failures(self, index: int | None) -> int:
         """Return the number of failures that count for the backoff of an index: its own, or those of the Job."""
         return self.failed if self.spec.index_limit is None or index is None else self._failures[index]
@@ -269,6 +275,8 @@ class Job(PodOwner):
         self._make_pod = make_pod
         self._backoff_until: dict[int | None, float] = {}
         """For each index, the moment until which no pod is started for it. The key None delays all pods."""
+        self._fatal_pod: Pod | None = None
+        """The pod that has matched a `FailJob` rule."""
 
     @property
     def succeeded(self) -> int:
@@ -279,6 +287,15 @@ class Job(PodOwner):
     def completed_indexes(self) -> set[int]:
         """The indexes that have succeeded."""
         return self._progress.done_indexes
+
+    @property
+    def failed_indexes(self) -> set[int]:
+        """The indexes that have failed for good."""
+        return self._progress.failed_indexes
+
+    def failed_pod(self) -> Pod | None:
+        """Return the pod to blame for the Job's failure."""
+        return self._fatal_pod or pod_to_blame(self.pods, self.succeeded, self.completed_indexes, self.failed_indexes)
 
     async def _manage_pods(self) -> tuple[str, str]:
         """Start and replace pods until the Job has ended, and return its phase and reason."""
@@ -310,6 +327,8 @@ class Job(PodOwner):
             # A pod that was told to end may exit with 0 without having done its work.
             success = pod.phase == SUCCEEDED and not pod.interrupted
             remark = self._progress.record(success=success, index=pod.identity.index, exits=pod.exits())
+            if self._progress.has_matched_fail_job:
+                self._fatal_pod = self._fatal_pod or pod
             if not success and not self._stopping:
                 self._back_off(pod, remark)
 
