@@ -54,3 +54,12 @@ def test_the_critical_path_is_shown_once_the_pipeline_has_ended_even_if_an_unrel
     state = replace(State.at(NOW, NamespaceSnapshot("etl", (), origins=pods)), histories=dict([barrier, mutex]))
     view = timeline.view(state, {})
     assert (view["chain"][0].activity.actor, view["has_pipeline_ended"]) == ("load-1", is_shown)
+
+
+@pytest.mark.parametrize("side_start,first_actor", [(3, "load-1"), (60, "side-1")], ids=["during", "afterwards"])
+def test_an_unrelated_job_during_a_keyed_run_does_not_take_its_place(side_start, first_actor):
+    barrier = on("barrier/b/monday", (2, "arrived", "extract"), (2, "waited", "load-1", since(0)), (2, "opened"))
+    mutex = on("mutex/m", (0, "created"), (side_start, "granted", "side-1"), (90, "released", "side-1"))
+    snapshot = NamespaceSnapshot("etl", (), origins={"load-1": ran("load", 2, 9)})
+    view = timeline.view(replace(State.at(NOW, snapshot), histories=dict([barrier, mutex])), {})
+    assert (len(view["runs"]), view["chain"][0].activity.actor) == (2, first_actor)

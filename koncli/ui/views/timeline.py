@@ -15,6 +15,7 @@ from urllib.parse import urlencode
 
 from konductor_core.explain.past.activity_text import activity_text
 from konductor_core.explain.past.critical_path import critical_path
+from konductor_core.explain.past.pipeline import newest_pipeline_run
 from konductor_core.explain.past.runs import runs
 from konductor_core.explain.past.work import WorkSpan, start_of_work, work_of
 from konductor_core.values.durations import DAY, SECOND, about, date_time, rfc3339
@@ -102,13 +103,13 @@ class Row(NamedTuple):
 
 
 def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
-    """Return the timeline of the `run` that the query names, or of the newest one. `run` is None if there is none.
+    """Return the timeline of the `run` that the query names, or else of the newest run of a pipeline.
 
-    The query may ask for the rows of `all` pods.
+    `run` is None if there is none. The query may ask for the rows of `all` pods.
     """
     all_runs = runs(state.past)
     wanted_name = query.get("run", "")
-    default_run = all_runs[0] if all_runs and not wanted_name else None
+    default_run = newest_pipeline_run(all_runs, state.past, state.graph) if all_runs and not wanted_name else None
     run = next((candidate for candidate in all_runs if candidate.name == wanted_name), default_run)
     content: dict[str, Any] = {
         "runs": [listed_run.name for listed_run in all_runs[:RUNS_SHOWN]],

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["pipeline_activities"]
+__all__ = ["newest_pipeline_run", "pipeline_activities"]
 
 _LINKING_KINDS: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.ONCE})
 
@@ -51,6 +51,23 @@ _UNKNOWN: Final = _Node("unknown", "")
 
 def pipeline_activities(run: Run, past: History, graph: WaitGraph) -> Sequence[Activity]:
     """Return the activities of the Jobs that form a run's pipeline; those of all Jobs if none depends on another."""
+    return _linked_activities(run, past, graph) or of_jobs(run.activities, past.origins)
+
+
+def newest_pipeline_run(runs: Sequence[Run], past: History, graph: WaitGraph) -> Run:
+    """Return the first of `runs`, which are newest first; or, if that has no pipeline, one that does and overlaps it.
+
+    An unrelated Job lacks the key of a keyed pipeline, and so forms a run of its own.
+    """
+    newest = runs[0]
+    if newest.is_keyed:
+        return newest
+    overlapping = (run for run in runs if run.end_ms is None or run.end_ms >= newest.start_ms)
+    return next((run for run in overlapping if _linked_activities(run, past, graph)), newest)
+
+
+def _linked_activities(run: Run, past: History, graph: WaitGraph) -> list[Activity]:
+    """Return the activities of the Jobs that form a run's pipeline, or none if no Job depends on another."""
     activities = of_jobs(run.activities, past.origins)
     links = _Links(past, graph)
     neighbours: defaultdict[_Node, set[_Node]] = defaultdict(set)
@@ -80,7 +97,7 @@ def pipeline_activities(run: Run, past: History, graph: WaitGraph) -> Sequence[A
     largest = max(filter(has_dependency, members), key=size_and_end, default=None)
     # A Job whose wait something unknown has ended may have waited for the pipeline, so it counts as a part of it.
     chosen = {largest, component_of.get(_UNKNOWN)}
-    return [activity for component in members if component in chosen for activity in members[component]] or activities
+    return [activity for component in members if component in chosen for activity in members[component]]
 
 
 def _components(neighbours: Mapping[_Node, set[_Node]]) -> dict[_Node, _Node]:
