@@ -24,6 +24,7 @@ from konductor_core.rules.lifecycle import pods
 from konductor_core.rules.lifecycle.decisions import stop_after_loss
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
+from konductor_core.values.process import Owner
 from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:
@@ -164,7 +165,9 @@ class LocalController:
         except TimeoutError:
             awaited = pod.awaited or "its conditions"
             return _FailedWait("WaitTimedOut", f"has waited {to_text(timeout_ms or 0)} for {awaited}")
-        k = self._k.in_namespace(pod.identity.namespace)
+        # Wait under the pod's name, or `explain` would take this machine for the waiter.
+        owner = Owner(pod.name, pod.identity.uid)
+        k = self._k.in_namespace(pod.identity.namespace).as_pod(base=pod.name, owner=owner, shared=False)
         for wait in pod.scheduling_gate.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
