@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
     from pathlib import Path
 
+    from koncli.local.control.arrivals import LocalArrivals
     from koncli.local.display.view import LinesView
     from koncli.local.manifests.documents import Documents
     from koncli.local.pipeline import Failure
@@ -211,14 +212,13 @@ class Runner:
         self, stack: contextlib.AsyncExitStack, hosts: Mapping[str, Host], settings: Settings
     ) -> Outcome:
         """Define the objects, run all pods until the run is over, and print the timeline."""
-        keep = self.options.keep
         namespace = self.options.namespace
         is_external = self.options.settings is not None
 
         # Create the objects in Redis.
         client = stack.enter_context(Konductor(namespace=namespace, settings=settings))
         self.objects = objects = RunObjects(client, self.documents)
-        stack.callback(objects.close, delete=is_external and not keep)
+        stack.callback(objects.close, delete=is_external and not self.options.keep)
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
         for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
             self.say(line)
@@ -227,12 +227,11 @@ class Runner:
         # Guests are the namespaces that may use another's locks. An external Redis gets them from its own controller.
         guests = GuestLists(k, None if is_external else self.documents)
         await guests.note()
-        controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
+        controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=self.options.keep)
         self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
         controller.arrivals.jobs = cluster.jobs
         self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
-        other_namespaces = self.documents.namespaces.names[1:]
-        self._standstill = Standstill(k, lambda: cluster.pods, self.say, other_namespaces)
+        self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
 
         # Start the view and the background loops.
         loop = asyncio.get_running_loop()
@@ -240,15 +239,14 @@ class Runner:
         self.view.start(lambda: cluster.pods, objects.statuses)
         objects.follow(  # it calls back from another thread
             lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
-            lambda: _call_in_loop(loop, gates.wake),
+            lambda: _call_in_loop(loop, _wake_all, gates, controller.arrivals),
         )
         # `HoldLoop` renews the locks of `hold-until`, and deletes the pods that an object asks to stop. On an external
         # Redis it always looks for such requests, because there may be further objects, whose specs are not known here.
         holds = HoldLoop(k, cluster, self.say, may_stop=_may_stop_holders(objects) or is_external)
         pulse = PulseLoop(k, cluster)
-        background = [
-            asyncio.create_task(work) for work in (self._tick(), gates.run(), guests.run(), holds.run(), pulse.run())
-        ]
+        loops = self._tick(), gates.run(), guests.run(), holds.run(), pulse.run(), controller.arrivals.run()
+        background = [asyncio.create_task(work) for work in loops]
 
         # Run the pods, and then stop those that are left.
         try:
@@ -256,11 +254,7 @@ class Runner:
             if self._outcome is None:  # after a signal, stop without waiting for Redis
                 with contextlib.suppress(Unavailable):
                     await gates.evaluate_now()  # its loop may not have seen the change that has ended the run
-            still_running = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
-            if self.options.stay and self._outcome is None and still_running:
-                outcome = await self._stay(outcome, still_running)
-            elif outcome.code != 0:
-                self.view.say(outcome.text, is_failure=outcome.is_failure)
+            outcome = await self._announce(outcome, cluster)
             if unfinished := cluster.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
             controller.is_stopping = True
@@ -316,6 +310,15 @@ class Runner:
         for cause in causes:
             self.say(f"{first_failure.what} has failed in its wait. Cause: {cause}")
         return culprit
+
+    async def _announce(self, outcome: Outcome, cluster: LocalCluster) -> Outcome:
+        """Print a failure before the remaining pods are stopped. With `--stay`, leave them running until a signal."""
+        still_running = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
+        if self.options.stay and self._outcome is None and still_running:
+            return await self._stay(outcome, still_running)
+        if outcome.code != 0:
+            self.view.say(outcome.text, is_failure=outcome.is_failure)
+        return outcome
 
     async def _stay(self, outcome: Outcome, still_running: list[str]) -> Outcome:
         """Print the outcome and wait for a signal, for `--stay`. The signal does not change the exit code."""
@@ -390,6 +393,11 @@ def _may_stop_holders(objects: RunObjects) -> bool:
     """Return whether an object of the manifests may ask the holder of its lock to stop."""
     specs = [status.spec.to_dict() for status in objects.statuses.values()]
     return any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
+
+
+def _wake_all(*loops: GateLoop | LocalArrivals) -> None:
+    for loop in loops:
+        loop.wake()
 
 
 def _call_in_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:

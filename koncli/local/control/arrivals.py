@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
+from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING
 
@@ -55,6 +56,24 @@ class LocalArrivals:
         self._arrived: set[tuple[str, ArrivalTarget]] = set()
         """The arrivals that were sent already, each with the uid of its participant."""
         self._roster_lock = asyncio.Lock()
+        self._absent: dict[ObjectRef, ObjectKeys] = {}
+        """The objects that did not exist at their last report. A key exists only from its first wait or arrival on."""
+        self._wake = asyncio.Event()
+
+    def wake(self) -> None:
+        """Look for new keys: an object has changed."""
+        self._wake.set()
+
+    async def run(self) -> None:
+        """Send the roster of each key that has been created since its last report, until cancelled."""
+        while True:
+            await self._wake.wait()
+            self._wake.clear()
+            with suppress(KonductorError):  # the objects stay in `_absent`, for the next change
+                for ref, keys in list(self._absent.items()):
+                    latch = await self._k.driver.run(gated_waiters.latch(keys))
+                    if latch is not None and not self._is_over():
+                        await self._report(ref, keys)
 
     async def report(self, pods: Iterable[Pod]) -> None:
         """Update the barriers and wait groups of these pods. Call it when they start or end, or their Job has ended."""
@@ -102,7 +121,10 @@ class LocalArrivals:
                     gang_pod_uid = pod.uid if pod_target.on == "gang" else ""
                     await self._k.driver.run(barriers.withdraw(keys, participant, gang_pod_uid))
             expected = await self._k.driver.run(with_followers(target, current.expected.values()))
+            self._absent[target] = keys  # before the call, or `run` could miss a key that is created meanwhile
             lost_arrivals = await self._k.driver.run(pod_arrivals.report(keys, expected, current.unlisted))
+            if lost_arrivals is not None:  # the object exists
+                del self._absent[target]
 
         # Say if failures keep the object from opening. Work is *superseded* if a mutex's `onConflict` has skipped or
         # cancelled it in favour of another Job.

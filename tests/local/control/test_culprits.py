@@ -10,7 +10,7 @@ import pytest
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
 from tests.local.control.annotated import annotated, k
-from tests.local.running import job, konductor
+from tests.local.running import job, konductor, wait_until
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
@@ -106,5 +106,17 @@ def test_explain_follows_a_job_that_gave_up_behind_its_gate_to_the_failure(
     assert run.wait_for("barrier/staged cannot open").endswith("second has failed in its wait for job/first\n")
     (local.folder / "go").touch()
     run.wait_for("has failed (container main: exit code 9)")
+    wait_until(lambda: len(k.stuck().causes) == 1)  # the list of gated pods follows in the runner's next round
     (cause,) = k.stuck().causes
     assert ("job/first has failed" in cause.text, cause.blocks[0].name) == (True, "second"), cause
+
+
+def test_a_key_that_a_later_wait_creates_knows_who_is_missing(local: Local, k: Konductor) -> None:
+    first = annotated(job("first", f"echo working; {FOREVER}"), arrive_barrier="staged", run="monday")
+    waiter = job("second", f"{until_file('go')}; koncli barrier wait staged/monday")
+    args = ("--redis-url", k.settings.redis_url, "-n", k.namespace)
+    run = local.start(konductor("Barrier", "staged", expected=1, keyed=True), first, waiter, args=args)
+    run.wait_for("] working")
+    (local.folder / "go").touch()
+    wanted = ["first has not finished, so barrier/staged/monday is not open yet"]
+    assert wait_until(lambda: [cause.text for cause in k.stuck().causes] == wanted), k.stuck().causes
