@@ -11,6 +11,11 @@ from konductor_core.rules.schedules import SCHEDULED
 STAGES = ("extract", "clean", "transform", "load", "report")
 TONIGHT = datetime(2026, 12, 14, 23, 30, tzinfo=UTC)
 EXIT_CODE = 9
+FLAKY_INDEX, OTHER_INDEX = 0, 1
+"""The indexes of an Indexed stage. The flaky one fails once. The other fails for good if the stage is broken."""
+FLAKY_EXIT_CODE = 11
+UNRELATED = "backup"
+"""The name of a Job that takes no part in a chain, and of the semaphore that it holds for longer."""
 
 
 class Link(Enum):
@@ -52,12 +57,16 @@ class Chain(NamedTuple):
     """True if a wait group gets its member from the stage before that member, and so is idle until then."""
     days_ago: int = 0
     """Which night of the pipeline this is. The nights share their CronJobs, and their keyed resources."""
+    indexed: str = ""
+    """The stage that is an Indexed Job. Each of its two indexes has two tries."""
+    has_deadlines: bool = True
+    """False if `wait-timeout` ends each wait, as in a local run. Else some Jobs need `activeDeadlineSeconds`."""
 
     @classmethod
     def random(cls, seed):
         choose = random.Random(seed)
         links = tuple(choose.choices(list(Link), k=choose.randint(2, 4)))
-        return cls(
+        chain = cls(
             links,
             timeouts=tuple(choose.sample(range(300, 500, 50), len(links))),
             broken=choose.choice(["", *STAGES[: len(links) + 1]]),
@@ -69,6 +78,8 @@ class Chain(NamedTuple):
             latch_timeout=choose.choice([0, 0, 280]),
             adds_late=choose.random() < 0.5,
         )
+        is_indexed = choose.random() < 0.5
+        return chain._replace(indexed=chain.broken or choose.choice(chain.stages)) if is_indexed else chain
 
     @property
     def stages(self):
@@ -82,6 +93,23 @@ class Chain(NamedTuple):
     def run(self):
         return self.scheduled.date().isoformat()
 
+    def size(self, stage):
+        """Return the number of a stage's participants."""
+        return 2 if stage == self.indexed else 1
+
+    def culprit(self):
+        """Return the prefix of the names of the pods that fail for good."""
+        job = self.job_name(self.broken)
+        return f"{job}-{OTHER_INDEX}" if self.broken == self.indexed else job
+
+    def script(self, stage, is_first_try):
+        """Return a stage's shell script. The command `is_first_try` succeeds only in the first pod of an index."""
+        work = f'[ -n "$FIXED" ] || {{ echo broken; exit {EXIT_CODE}; }}' if stage == self.broken else "true"
+        if stage != self.indexed:
+            return work
+        flaky_work = f"if {is_first_try}; then echo flaky; exit {FLAKY_EXIT_CODE}; fi"
+        return f"if [ $JOB_COMPLETION_INDEX = {FLAKY_INDEX} ]; then {flaky_work}; else {work}; fi"
+
     def job_name(self, stage):
         if self.has_cron_jobs:
             return f"{stage}-{int(self.scheduled.timestamp()) // 60}"
@@ -93,7 +121,9 @@ class Chain(NamedTuple):
         timeout = {"timeout": f"{self.latch_timeout}s"} if self.latch_timeout else {}
         for stage, link in zip(self.stages, self.links, strict=False):
             if link.has_barrier:
-                specs.append(("Barrier", stage, {"expected": 1, "onFailure": self.on_failure, **timeout}))
+                specs.append(
+                    ("Barrier", stage, {"expected": self.size(stage), "onFailure": self.on_failure, **timeout})
+                )
             if link is Link.WAITGROUP:
                 specs.append(("WaitGroup", stage, {"onFailure": self.on_failure}))
             elif link is Link.GATE_ON_JOB:
@@ -108,13 +138,14 @@ class Chain(NamedTuple):
         ]
 
     def waitgroups(self):
-        """Return each wait group or key with the Job that adds its one member; "" if the user does so at the start."""
-        adders = {}
+        """Return each wait group or key, its size, and the Job that adds the members; "" if the user does at first."""
+        waitgroups = []
         for number, link in enumerate(self.links):
             if link is Link.WAITGROUP:
                 name = self.stages[number] + (f"/{self.run}" if self.has_run else "")
-                adders[name] = self.job_name(self.stages[number - 1]) if self.adds_late and number else ""
-        return adders
+                adder = self.job_name(self.stages[number - 1]) if self.adds_late and number else ""
+                waitgroups.append((name, self.size(self.stages[number]), adder))
+        return waitgroups
 
     def job(self, stage, pod_spec, cron_job_uid=""):
         """Return the manifest of a stage's Job, as the user or the stage's CronJob creates it."""
@@ -122,11 +153,13 @@ class Chain(NamedTuple):
         run = "$(scheduled:%Y-%m-%d)" if self.has_cron_jobs else self.run
         annotations = {"run": run} if self.has_run else {}
         spec = {"backoffLimit": self.tries - 1}
+        if stage == self.indexed:
+            spec = {"completionMode": "Indexed", "completions": 2, "parallelism": 2, "backoffLimitPerIndex": 1}
         if number:
             annotations |= self._wait(number - 1)
             # Behind its scheduling gate, only the pod of a CronJob fails at its `wait-timeout`.
             is_gated = self.links[number - 1].is_wait_for or self.wait_mode == "schedule"
-            if is_gated and not self.has_cron_jobs:
+            if is_gated and self.has_deadlines and not self.has_cron_jobs:
                 spec["activeDeadlineSeconds"] = self.timeouts[number - 1]
             else:
                 annotations["wait-timeout"] = f"{self.timeouts[number - 1]}s"
@@ -164,24 +197,38 @@ class Chain(NamedTuple):
             Link.GATE_ON_BARRIER: {"wait-gate": stage, **mode},
         }[self.links[number]]
 
-    def complaints(self, causes, first_pod):
-        """Return what is wrong with the causes of a chain whose broken stage has failed, and has stages behind it.
+    def culprit_complaints(self, causes):
+        """Return what is wrong with the culprit of a chain whose broken stage has failed, and has stages behind it.
 
-        `causes` are as in the JSON of `koncli explain`. `first_pod` is the first pod of the broken stage.
+        `causes` are as in the JSON of `koncli explain`.
         """
         if len(causes) != 1:
             return [f"the causes are {[cause['text'] for cause in causes]}"]
+        (cause,) = causes
+        later_stages = self.stages[self.stages.index(self.broken) + 1 :]
+        victims = set(later_stages if self.has_cron_jobs else map(self.job_name, later_stages))
+        flaky_index = rf"{self.job_name(self.broken)}-{FLAKY_INDEX}\b|index(es)? {FLAKY_INDEX}|code {FLAKY_EXIT_CODE}"
+        checks = {
+            f"the cause is {cause['text']}": _stages_in(cause["text"]) == {self.broken} and cause["needsAction"],
+            f"the cause {cause['text']} lacks the run": self.run in cause["text"] or not self.has_run,
+            f"the cause {cause['text']} has the flaky index": not re.search(flaky_index, cause["text"]),
+            f"it blocks {cause['blocks']}": {victim["name"] for victim in cause["blocks"]} == victims,
+        }
+        return [complaint for complaint, is_right in checks.items() if not is_right]
+
+    def complaints(self, causes, first_pod):
+        """Return the `culprit_complaints`, or else what is wrong with the remedies on a cluster.
+
+        `first_pod` is the first pod of the `culprit`.
+        """
+        if complaints := self.culprit_complaints(causes):
+            return complaints
         (cause,) = causes
         job = self.job_name(self.broken)
         logs = [remedy.get("command", "") for remedy in cause["remedies"] if remedy["type"] == "logs"]
         repairs = [remedy for remedy in cause["remedies"] if remedy["type"] == "repair"]
         repair_commands = [remedy["command"] for remedy in repairs if "command" in remedy]
-        later_stages = self.stages[self.stages.index(self.broken) + 1 :]
-        victims = set(later_stages if self.has_cron_jobs else map(self.job_name, later_stages))
         checks = {
-            f"the cause is {cause['text']}": _stages_in(cause["text"]) == {self.broken} and cause["needsAction"],
-            f"the cause {cause['text']} lacks the run": self.run in cause["text"] or not self.has_run,
-            f"it blocks {cause['blocks']}": {victim["name"] for victim in cause["blocks"]} == victims,
             f"the logs are {logs}": len(logs) == 1 and f"logs pod/{first_pod} -c main" in logs[0],
             f"the first repair is {repairs[:1]}": repairs and _stages_in(repairs[0]["text"]) == {self.broken},
             f"the repairs run {repair_commands}": len(repair_commands) == 1
@@ -191,13 +238,49 @@ class Chain(NamedTuple):
         }
         return [complaint for complaint, is_right in checks.items() if not is_right]
 
+    def graph_complaints(self, page):
+        """Return what is wrong with the Jobs that the web UI's pipeline page draws as failed, after the failure."""
+        boxes = set(re.findall(r'class="box job [fF]ailed"><title>([^:]+):', page))
+        # An Indexed Job has a box for each index, and one for itself if a condition names it.
+        is_right = boxes and boxes <= {self.culprit(), self.job_name(self.broken)}
+        return [] if is_right else [f"the failed boxes are {boxes}"]
+
+    def path_complaints(self, page):
+        """Return what is wrong with the critical path on the web UI's pipeline page, after the chain's success."""
+        table = "".join(re.findall(r'(?s)<table class="decisive">.*?</table>', page))
+        steps = [re.sub(r"<[^>]+>", " ", row).split() for row in re.findall(r'<th scope="row">.*', table)]
+        pods = [pod for pod, *_ in steps]
+        ends_at_last_job = bool(pods) and pods[0].startswith(self.job_name(self.stages[-1]))
+        is_right = ends_at_last_job and not any(pod.startswith(UNRELATED) for pod in pods)
+        return [] if is_right else [f"the critical path is {[' '.join(step) for step in steps]}"]
+
+    def unrelated(self, pod_spec):
+        """Return the manifests of a semaphore, and of a Job of the same run that only holds it."""
+        annotations = {"konductor.io/acquire-semaphore": UNRELATED}
+        if self.has_run:
+            annotations["konductor.io/run"] = self.run
+        template = {"metadata": {"annotations": annotations}, "spec": pod_spec}
+        metadata = {"name": UNRELATED}
+        return [
+            {"apiVersion": "konductor.io/v1", "kind": "Semaphore", "metadata": metadata, "spec": {"permits": 1}},
+            {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": template}},
+        ]
+
 
 ON_CLUSTER = {
     "night of CronJobs": Chain(
-        (Link.SELECTOR, Link.BARRIER, Link.SELECTOR), (300, 350, 400), "extract", has_run=True, has_cron_jobs=True
+        (Link.SELECTOR, Link.BARRIER, Link.SELECTOR, Link.BARRIER),
+        (300, 350, 400, 450),
+        "extract",
+        has_run=True,
+        has_cron_jobs=True,
+        indexed="extract",
     ),
     "Jobs with deadlines": Chain(
-        (Link.NAME, Link.WAITGROUP, Link.GATE_ON_JOB, Link.NAME), (450, 400, 350, 300), "extract", tries=2
+        (Link.NAME, Link.WAITGROUP, Link.GATE_ON_JOB, Link.NAME),
+        (450, 400, 350, 300),
+        "extract",
+        tries=2,
     ),
     "keyed latches": Chain(
         (Link.WAIT_FOR_BARRIER, Link.GATE_ON_BARRIER, Link.WAIT_FOR_BARRIER),
@@ -208,6 +291,22 @@ ON_CLUSTER = {
     ),
 }
 """The chains that a real cluster plays too. Together they have each link."""
+
+
+def _of_link(link, seed, *, is_broken):
+    """Return a random chain that ends with a link, or begins with it behind an Indexed stage that is broken."""
+    chain = Chain.random(seed)._replace(timeouts=(300, 350))
+    if is_broken:
+        return chain._replace(links=(link, chain.links[0]), broken=STAGES[0], indexed=STAGES[0])
+    return chain._replace(links=(chain.links[0], link), broken="", indexed=STAGES[seed % 3])
+
+
+BY_LINK = {
+    f"{link.value}, {'broken index' if is_broken else 'last'}": _of_link(link, seed, is_broken=is_broken)
+    for seed, link in enumerate(Link)
+    for is_broken in (True, False)
+}
+"""For each link, a chain whose culprit is one index before that link, and one whose last Job waits at that link."""
 
 
 def _stages_in(text):

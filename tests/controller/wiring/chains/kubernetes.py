@@ -1,6 +1,7 @@
-"""Plays the Job controller, the webhook, the kubelet and Konductor's init container, for Jobs of one pod at a time."""
+"""Plays the Job controller, the webhook, the kubelet and Konductor's init container, for Jobs of one pod per index."""
 
 import asyncio
+from collections import Counter
 from contextlib import suppress
 from datetime import datetime
 
@@ -12,15 +13,18 @@ from konductor_core.flows.protocol.objects import resolve
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.kube_objects import job_labels
+from konductor_core.values.kube_objects import JOB_INDEX, job_labels
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
 from tests.controller.wiring.waiting.revisions import create, now, owned_by
 from tests.controller.wiring.world import merged, pod_key
+from tests.support.chains import FLAKY_EXIT_CODE, FLAKY_INDEX
 from tests.webhook.pods import DEFAULTS
 
 BACKOFF_SECONDS = 20
 HEARTBEAT_SECONDS = 20
+FLAKY_SECONDS = 5
+"""After this time the first pod of a flaky index fails, and so before any other pod of its Job."""
 
 
 class Kubernetes:
@@ -32,8 +36,8 @@ class Kubernetes:
         self._world = world
         self._api_changed = api_changed
         self.tasks = []
-        self.working = set()
-        """The Jobs whose programs run."""
+        self.working = Counter()
+        """The number of each Job's programs that run."""
         self.outcomes = {}
         self.failed_pods = 0
         self.pods = {}
@@ -69,47 +73,81 @@ class Kubernetes:
 
     async def _run_job(self, key, number, seconds, exit_code):
         spec = self._world.api.objects[key]["spec"]
+        indexes = range(spec["completions"]) if "completions" in spec else [None]
         try:
             async with asyncio.timeout(spec.get("activeDeadlineSeconds")):
-                for attempt in range(spec["backoffLimit"] + 1):
-                    await asyncio.sleep(BACKOFF_SECONDS * attempt)
-                    pod = f"{key.name}-j{number:02}t{attempt}"
-                    self.pods[key.name].append(pod)
-                    self._create_pod(key, pod)
-                    if await self._run_pod(key, pod, seconds, exit_code):
-                        self._end_job(key, "Complete", "CompletionsReached")
-                        return
-                    self.failed_pods += 1
-                    self._set_status(key, active=0, ready=0, failed=attempt + 1)
-            self._end_job(key, "Failed", "BackoffLimitExceeded")
+                runs = [self._run_index(key, number, index, seconds, exit_code) for index in indexes]
+                successes = await asyncio.gather(*runs)
         except TimeoutError:
-            # The pod has no node, so it vanishes as soon as the Job controller has counted it.
-            self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
-            self._world.remove_pod(pod)
-            self.failed_pods += 1
+            # The pods have no node, so they vanish as soon as the Job controller has counted them.
+            for pod in self.pods[key.name]:
+                if self._world.pod(pod)["status"]["phase"] == "Pending":
+                    self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
+                    self._world.remove_pod(pod)
+                    self.failed_pods += 1
             self._end_job(key, "Failed", "DeadlineExceeded")
+        else:
+            failure_reason = "FailedIndexes" if "completions" in spec else "BackoffLimitExceeded"
+            self._end_job(key, *(("Complete", "CompletionsReached") if all(successes) else ("Failed", failure_reason)))
+
+    async def _run_index(self, key, number, index, seconds, exit_code):
+        """Run the pods of an index, or of a Job without indexes if `index` is None. Return whether one succeeded."""
+        spec = self._world.api.objects[key]["spec"]
+        base = key.name if index is None else f"{key.name}-{index}"
+        has_succeeded = False
+        for attempt in range(spec.get("backoffLimit", spec.get("backoffLimitPerIndex")) + 1):
+            await asyncio.sleep(BACKOFF_SECONDS * attempt)
+            pod = f"{base}-j{number:02}t{attempt}"
+            self.pods[key.name].append(pod)
+            self._create_pod(key, pod, index)
+            program = seconds, exit_code
+            if index == FLAKY_INDEX:
+                program = (seconds, 0) if attempt else (FLAKY_SECONDS, FLAKY_EXIT_CODE)
+            has_succeeded = await self._run_pod(key, pod, *program)
+            self._count(key, active=-1, succeeded=int(has_succeeded), failed=int(not has_succeeded))
+            if has_succeeded:
+                break
+            self.failed_pods += 1
+        if index is not None:
+            field = "completedIndexes" if has_succeeded else "failedIndexes"
+            listed = self._world.api.objects[key]["status"].get(field, "").split(",")
+            self._set_status(key, **{field: ",".join(sorted({*listed, str(index)} - {""}))})
+        return has_succeeded
+
+    def _count(self, key, **changes):
+        """Add to the counters in a Job's status."""
+        status = self._world.api.objects[key].get("status", {})
+        counts = {name: status.get(name, 0) + change for name, change in changes.items()}
+        self._set_status(key, ready=self.working[key.name], **counts)
 
     def _end_job(self, key, outcome, reason):
         end = {"type": outcome, "status": "True", "reason": reason, "lastTransitionTime": now(self._world)}
         self.outcomes[key.name] = outcome
-        self._set_status(key, active=0, ready=0, succeeded=int(outcome == "Complete"), conditions=[end])
+        self._set_status(key, active=0, ready=0, conditions=[end])
 
     def _set_status(self, key, **status):
         self._world.api.put(key, merged(self._world.api.objects[key], {"status": status}))
 
-    def _create_pod(self, job_key, name):
+    def _create_pod(self, job_key, name, index):
         job = self._world.api.objects[job_key]
         metadata = {"name": name, "namespace": "etl", "uid": f"uid-{name}", "creationTimestamp": now(self._world)}
         labels = job_labels(job_key.name, job["metadata"]["uid"])
         owner = owned_by("Job", job_key.name, **labels)
         owner["metadata"]["ownerReferences"][0]["uid"] = job["metadata"]["uid"]
         body = merged(job["spec"]["template"], merged(owner, {"metadata": metadata}))
-        if body["metadata"]["annotations"]:  # else the API server does not call the webhook
+        is_reviewed = bool(body["metadata"]["annotations"])  # else the API server does not call the webhook
+        if index is not None:
+            body = merged(
+                body, {"metadata": {"labels": {JOB_INDEX: str(index)}, "annotations": {JOB_INDEX: str(index)}}}
+            )
+        if is_reviewed:
             scheduled = job["metadata"].get("annotations", {}).get(SCHEDULED)
             times = {"scheduled": datetime.fromisoformat(scheduled)} if scheduled else {}
-            body = inject(body, DEFAULTS, PodJob(completions=1, work=job_key.name, **times)).pod
+            body = inject(
+                body, DEFAULTS, PodJob(completions=job["spec"].get("completions", 1), work=job_key.name, **times)
+            ).pod
         self._put_pod(name, merged(body, {"status": {"phase": "Pending"}}))
-        self._set_status(job_key, active=1, ready=0)
+        self._count(job_key, active=1)
 
     def _put_pod(self, name, body):
         if COORDINATED_LABEL in body["metadata"]["labels"]:
@@ -133,12 +171,12 @@ class Kubernetes:
         if not await self._run_init_container(name):
             return False
 
-        self.working.add(job_key.name)
+        self.working[job_key.name] += 1
         times = {"startedAt": now(self._world)}
         self._set_app(name, "Running", {"running": times})
-        self._set_status(job_key, ready=1)
+        self._count(job_key)
         await asyncio.sleep(seconds)
-        self.working.remove(job_key.name)
+        self.working[job_key.name] -= 1
         end = {"exitCode": exit_code, "reason": "Error" if exit_code else "Completed", "finishedAt": now(self._world)}
         self._set_app(name, "Failed" if exit_code else "Succeeded", {"terminated": times | end})
         return not exit_code

@@ -24,7 +24,7 @@ from konductor_core.values.identity import ObjectRef
 from tests.controller.wiring.chains.kubernetes import Kubernetes
 from tests.controller.wiring.fault_sweep.replicas import Replicas
 from tests.controller.wiring.waiting.revisions import create
-from tests.support.chains import EXIT_CODE
+from tests.support.chains import EXIT_CODE, UNRELATED
 
 FIRST_SEED = 260
 """From this seed on, few chains suffice to have each link in each setting."""
@@ -71,9 +71,9 @@ class Night:
         self.kubernetes.add_job(job, seconds=seconds, exit_code=EXIT_CODE * (stage == chain.broken))
 
     def add_members(self, chain):
-        """Have each wait group of a night get its member."""
-        for name, adder in chain.waitgroups().items():
-            self.kubernetes.tasks.append(asyncio.create_task(self._add_member(name, adder)))
+        """Have each wait group of a night get its members."""
+        for name, size, adder in chain.waitgroups():
+            self.kubernetes.tasks.append(asyncio.create_task(self._add_members(name, size, adder)))
 
     async def clear(self, chain):
         """Prepare the repetition of a night that has ended: delete its Jobs, and reset its resources."""
@@ -89,9 +89,9 @@ class Night:
         await self._world.wait(1)
         self._earlier_events = self._world.events()
 
-    async def _add_member(self, waitgroup, adder):
+    async def _add_members(self, waitgroup, size, adder):
         await self.kubernetes.until(lambda: not adder or self.kubernetes.outcomes.get(adder) == "Complete")
-        self._world.handle(f"waitgroup/{waitgroup}").add()
+        self._world.handle(f"waitgroup/{waitgroup}").add(count=size)
 
     async def until(self, condition, seconds=SETTLING_SECONDS):
         """Wait for a condition, and then for some seconds more."""
@@ -99,7 +99,9 @@ class Night:
             await self.kubernetes.until(condition)
         await self._world.wait(seconds)
         assert not self._replicas.ended_tasks()
-        assert not [task.exception() for task in self.kubernetes.tasks if task.done() and task.exception()]
+        for task in self.kubernetes.tasks:
+            if task.done():
+                task.result()  # raises the task's exception, if it has one
 
     def snapshot(self):
         return PodReader(self.kubernetes).add_pods(self._world.k.driver.run(read_with_hosts("etl")))
@@ -119,17 +121,22 @@ class Night:
             assert all(text in page for text in (cause.text, *(remedy.command for remedy in cause.remedies)))
         return [cause.to_dict() for cause in causes]
 
-    def graph(self, job):
-        """Return the Jobs that the web UI's graph draws as failed, and the boxes that arrows connect with `job`.
+    def pipeline_page(self):
+        """Return the web UI's page of the pipeline. Call `causes` first, which reads the data."""
+        return self._pages.render("/etl/pipeline", {}).html
 
-        Call `causes` first, which reads the data.
-        """
-        page = self._pages.render("/etl/pipeline", {}).html
-        arrows = re.findall(r'marker-end="url\(#arrow\)"><title>(\S+) .*? (\S+)</title>', page)
+    def connected_boxes(self, job):
+        """Return the boxes that the arrows of the web UI's graph connect with the box `job`."""
+        arrows = re.findall(r'marker-end="url\(#arrow\)"><title>(\S+) .*? (\S+)</title>', self.pipeline_page())
         connected = {job}
         for _ in arrows:
             connected.update(*(arrow for arrow in arrows if connected.intersection(arrow)))
-        return re.findall(r'class="box job failed"><title>([^:]+):', page), connected
+        return connected
+
+    def first_pod(self, chain):
+        """Return the first of the pods that fail for good."""
+        pods = self.kubernetes.pods[chain.job_name(chain.broken)]
+        return next(pod for pod in pods if pod.startswith(chain.culprit()))
 
     def repeated_jobs(self, name):
         """Return the Jobs that `koncli rerun job/NAME` would start."""
@@ -159,9 +166,12 @@ class Night:
     async def judge(self, chain):
         """Follow a chain that has just begun to its end. Nothing else may wait in the namespace."""
         outcomes = self.kubernetes.outcomes
+        semaphore = self._world.handle(f"semaphore/{UNRELATED}")
+        semaphore.define(1)
+        self._world.hold(f"semaphore/{UNRELATED}", UNRELATED, pod="", uid="")
         # Until a program fails, each tool names the stage that works, and none reports a fault.
         for stage in chain.stages:
-            await self.until(lambda stage=stage: chain.job_name(stage) in self.kubernetes.working, WORK_SECONDS - 5)
+            await self.until(lambda stage=stage: self.kubernetes.working[chain.job_name(stage)], WORK_SECONDS - 5)
             wrong = [cause["text"] for cause in self.causes() if cause["needsAction"] or stage not in cause["text"]]
             assert wrong == [], chain
             assert self.alarms() == [], (self.alarms(), chain)
@@ -170,10 +180,13 @@ class Night:
         if not chain.broken:
             await self.until(lambda: len(outcomes) == len(chain.stages))
             assert (set(outcomes.values()), self.causes(), self.alarms()) == ({"Complete"}, [], []), chain
+            assert not (complaints := chain.path_complaints(self.pipeline_page())), (complaints, chain)
+            semaphore.release(holder=UNRELATED)
+            assert not (complaints := self.causes() + chain.path_complaints(self.pipeline_page())), (complaints, chain)
             return
 
         broken_job = chain.job_name(chain.broken)
-        first_pod = self.kubernetes.pods[broken_job][0]
+        first_pod = self.first_pod(chain)
         await self.until(lambda: broken_job in outcomes)
         if chain.broken == chain.stages[-1]:  # nothing waits for it
             assert self.causes() == [], chain
@@ -184,14 +197,15 @@ class Night:
 
         # Judge while the later stages wait, and again each time that a pod of theirs has given up.
         while True:
-            assert chain.complaints(self.causes(), first_pod) == [], (chain, outcomes)
-            failed_boxes, connected_boxes = self.graph(broken_job)
-            assert failed_boxes == [broken_job], (chain, outcomes)
-            assert chain.job_name(chain.stages[-1]) in connected_boxes, (chain, outcomes)
+            assert not (complaints := chain.complaints(self.causes(), first_pod)), (complaints, chain, outcomes)
+            assert not (complaints := chain.graph_complaints(self.pipeline_page())), (complaints, chain, outcomes)
+            connected_boxes = self.connected_boxes(chain.culprit()) | self.connected_boxes(broken_job)
+            assert any(box.startswith(chain.job_name(chain.stages[-1])) for box in connected_boxes), (chain, outcomes)
             about_last_job = explain(self.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()
             assert chain.complaints(about_last_job["causes"], first_pod) == [], (chain, outcomes)
             failed_jobs = {job for job, outcome in outcomes.items() if outcome == "Failed"}
-            assert self.repeated_jobs(broken_job) == failed_jobs, (chain, outcomes)
+            if chain.broken != chain.indexed:
+                assert self.repeated_jobs(broken_job) == failed_jobs, (chain, outcomes)
             if len(outcomes) == len(chain.stages):
                 return
             failed_pods = self.kubernetes.failed_pods

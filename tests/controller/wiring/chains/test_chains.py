@@ -6,9 +6,9 @@
 import pytest
 
 from tests.controller.wiring.chains.night import SEEDS, Night
-from tests.support.chains import ON_CLUSTER, Chain, Link
+from tests.support.chains import BY_LINK, ON_CLUSTER, Chain, Link
 
-CHAINS = {f"seed {seed}": Chain.random(seed) for seed in SEEDS} | ON_CLUSTER
+CHAINS = {f"seed {seed}": Chain.random(seed) for seed in SEEDS} | ON_CLUSTER | BY_LINK
 
 pytestmark = pytest.mark.skipping_loop
 

@@ -29,7 +29,7 @@ def add_trials_by_hand(night, chain):
 @pytest.mark.parametrize("seed", FEWER_SEEDS)
 async def test_the_explanation_of_a_run_has_nothing_of_another_that_overlaps_it(world, monkeypatch, seed):
     choose = random.Random(f"overlap {seed}")
-    tonight = Chain.random(seed)._replace(has_run=True)
+    tonight = Chain.random(seed)._replace(has_run=True, indexed="")
     tonight = tonight._replace(broken=choose.choice(tonight.stages[:-1]))
     stuck, is_slow = choose.choice(tonight.stages[:-1]), choose.random() < 0.5
     last_night = tonight._replace(days_ago=1, broken="" if is_slow else stuck)
@@ -50,7 +50,7 @@ async def test_the_explanation_of_a_run_has_nothing_of_another_that_overlaps_it(
             said = json.dumps([found["chain"], found["causes"]])
             assert [name for name in (other.run, "trial", *map(other.job_name, other.stages)) if name in said] == []
             if chain.broken:
-                first_pod = kubernetes.pods[chain.job_name(chain.broken)][0]
+                first_pod = night.first_pod(chain)
                 assert chain.complaints(found["causes"], first_pod) == [], (chain, kubernetes.outcomes)
                 # The overview may leave out last night's failure once nothing waits for it: see `past_failures`.
                 if chain is tonight or found["waiting"]:
@@ -63,7 +63,7 @@ async def test_the_explanation_of_a_run_has_nothing_of_another_that_overlaps_it(
 
 @pytest.mark.parametrize("seed", FEWER_SEEDS)
 async def test_a_repeated_run_is_judged_by_its_new_jobs_alone(world, monkeypatch, seed):
-    first = Chain.random(seed)
+    first = Chain.random(seed)._replace(indexed="")
     others = [stage for stage in ("", *first.stages) if stage != first.broken]
     second = first._replace(broken=random.Random(f"repeat {seed}").choice(others))
     night = Night(world, monkeypatch)
@@ -78,7 +78,9 @@ async def test_a_repeated_run_is_judged_by_its_new_jobs_alone(world, monkeypatch
 @pytest.mark.parametrize("seed", FEWER_SEEDS)
 async def test_with_a_history_of_one_job_each_stage_follows_that_of_its_own_night(world, monkeypatch, seed):
     """Each CronJob makes its Jobs of three nights, and keeps the last, before the next CronJob makes its first."""
-    chain = Chain.random(seed)._replace(has_run=True, has_cron_jobs=True, broken="", latch_timeout=0, adds_late=False)
+    chain = Chain.random(seed)._replace(
+        has_run=True, has_cron_jobs=True, broken="", latch_timeout=0, adds_late=False, indexed=""
+    )
     # The template of a CronJob cannot name the Job of one night.
     links = tuple(Link.SELECTOR if link in {Link.NAME, Link.GATE_ON_JOB} else link for link in chain.links)
     *good_nights, bad_night = [chain._replace(links=links, days_ago=days) for days in range(3)]
