@@ -21,7 +21,15 @@ from konductor_core.pods.grants import BoundLease, read_grants
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning
-from konductor_core.rules.arrivals.attempts import Attempt, Exit, exit_of, is_expiring, main_phase, parse_annotations
+from konductor_core.rules.arrivals.attempts import (
+    Attempt,
+    Exit,
+    called,
+    exit_of,
+    is_expiring,
+    main_phase,
+    parse_annotations,
+)
 from konductor_core.rules.lifecycle.crashes import crash_before_readiness, working_containers
 from konductor_core.rules.lifecycle.progress import LeaseUse, lease_use, with_progress
 from konductor_core.rules.wait_for.revisions import RevisionRef, revision_of
@@ -253,7 +261,7 @@ class Pod:
         name = holder_in(namespace, home, self.origin.name)
         owners = tuple(holder_in(namespace, home, owner) for owner in self.origin.owners)
         return self.origin._replace(
-            name=name, owners=owners, arrivals=(), arrives_at=(), awaits=(), waited=(), unfinished_waits=()
+            name=name, owners=owners, arrivals=(), arrives_at=(), awaits=(), waits_at=(), waited=(), unfinished_waits=()
         )
 
     @property
@@ -338,7 +346,7 @@ class Pod:
 
         locks = tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in requested.acquires)
         origin = _origin(pod, attempt)._replace(
-            run=requested.run, awaits=_awaited(requested, pod.namespace), locks=locks
+            run=requested.run, awaits=_awaited(requested, pod.namespace), waits_at=_latches(requested, pod), locks=locks
         )
 
         # The webhook gives the Job's stamp and the pod's role to the container that acquires, as variables. A pod
@@ -398,6 +406,13 @@ def _plan(annotations: tuple[tuple[str, str], ...]) -> Plan:
 def _awaited(requested: ParsedAnnotations, namespace: str) -> tuple[str, ...]:
     """Return the objects that a pod's `wait-for` names, such as `job/migrate`."""
     return tuple(reference_of(condition, namespace).relative_to(namespace) for condition in requested.conditions)
+
+
+def _latches(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
+    """Return the barriers and their like that a pod's annotations or commands wait for, with its run as default key."""
+    refs = [wait.ref(pod.namespace) for wait in requested.waits]
+    refs += [step.ref for step in called(pod.spec, pod.namespace) if step.verb == "wait"]
+    return tuple(ref._replace(key=ref.key or requested.run).id for ref in refs)
 
 
 def _lingering(pod: KubePod, requested: ParsedAnnotations) -> tuple[str, ...]:
