@@ -115,9 +115,12 @@ def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
     if not awaited.uid and not awaited.failure:  # it is made from its CronJob, and an earlier one may have succeeded
         return bool(job.unmet_conditions)
     # The pods are gone. They may have got past their `wait-for` thanks to an earlier Job of that name, or because they
-    # needed only some of its completions. So the awaited Job must be at most a moment newer than this one, and none
-    # of its pods may have succeeded.
-    return bool(job.created_ms) and awaited.created_ms <= job.created_ms + _CREATION_LAG_MS and not awaited.succeeded
+    # needed only some of its completions. So the awaited Job must be at most a moment newer than this one, and in the
+    # second case none of its pods may have succeeded.
+    needs_only_some = any(condition.name == awaited.name and condition.value for condition in job.job_conditions)
+    if needs_only_some and awaited.succeeded:
+        return False
+    return bool(job.created_ms) and awaited.created_ms <= job.created_ms + _CREATION_LAG_MS
 
 
 def is_gated(pod: KubePod) -> bool:

@@ -281,6 +281,7 @@ ON_CLUSTER = {
         (450, 400, 350, 300),
         "extract",
         tries=2,
+        indexed="extract",
     ),
     "keyed latches": Chain(
         (Link.WAIT_FOR_BARRIER, Link.GATE_ON_BARRIER, Link.WAIT_FOR_BARRIER),

@@ -204,8 +204,7 @@ class Night:
             about_last_job = explain(self.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()
             assert chain.complaints(about_last_job["causes"], first_pod) == [], (chain, outcomes)
             failed_jobs = {job for job, outcome in outcomes.items() if outcome == "Failed"}
-            if chain.broken != chain.indexed:
-                assert self.repeated_jobs(broken_job) == failed_jobs, (chain, outcomes)
+            assert self.repeated_jobs(broken_job) == failed_jobs, (chain, outcomes)
             if len(outcomes) == len(chain.stages):
                 return
             failed_pods = self.kubernetes.failed_pods
