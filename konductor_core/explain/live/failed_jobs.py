@@ -91,6 +91,8 @@ class FailedJobs:
         """By the name of a CronJob, or else of a Job: when the last pod of its last successful Job was created."""
         self._jobs: dict[str, FailedJob | None] = {}
         """The results of `get`, which a long chain of Jobs needs again and again."""
+        self._work_between_waits: dict[str, set[str]] = {}
+        """The results of `work_between_waits`, which a barrier needs once for each index."""
         self._faults: set[str] = set()
         """The Jobs that `needs_action` has found to be faults."""
         pods = [JobPod(name, origin) for name, origin in snapshot.origins.items() if origin.kind == "Job"]
@@ -141,6 +143,13 @@ class FailedJobs:
         """Return the Jobs whose last pod has failed and still exists, unless they are known to have given up."""
         jobs = (self.get(name) for name in self._pods if name not in self.listed)
         return [job for job in jobs if job and not job.origin.gone_ms]
+
+    def work_between_waits(self, name: str) -> set[str]:
+        """Return the `work` of each index of a Job whose newest pod has ended in a wait."""
+        if name not in self._work_between_waits:
+            newest_pods = {pod.origin.work: pod for pod in self._pods_of_last_run(name)}
+            self._work_between_waits[name] = {work for work, pod in newest_pods.items() if self._expired_waits(*pod)}
+        return self._work_between_waits[name]
 
     def is_past(self, job: FailedJob) -> bool:
         """Return whether a later Job of the same CronJob has succeeded."""

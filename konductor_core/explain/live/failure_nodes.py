@@ -47,7 +47,7 @@ def awaiting_retry(graph: WaitGraph, names: Collection[str]) -> Iterator[FailedJ
     for job_name in sorted({graph.origins.of(name).name for name in names}):
         job = graph.failed_jobs.get(job_name)
         if job and job.expired_waits and not job.origin.gone_ms and graph.failed_jobs.needs_action(job):
-            is_named = job.name in names or job.origin.work in names
+            is_named = job.name in names or not graph.failed_jobs.work_between_waits(job.name).isdisjoint(names)
             if is_named:
                 yield job
 

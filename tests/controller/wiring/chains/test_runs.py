@@ -29,7 +29,7 @@ def add_trials_by_hand(night, chain):
 @pytest.mark.parametrize("seed", FEWER_SEEDS)
 async def test_the_explanation_of_a_run_has_nothing_of_another_that_overlaps_it(world, monkeypatch, seed):
     choose = random.Random(f"overlap {seed}")
-    tonight = Chain.random(seed)._replace(has_run=True, indexed="")
+    tonight = Chain.random(seed)._replace(has_run=True)
     tonight = tonight._replace(broken=choose.choice(tonight.stages[:-1]))
     stuck, is_slow = choose.choice(tonight.stages[:-1]), choose.random() < 0.5
     last_night = tonight._replace(days_ago=1, broken="" if is_slow else stuck)
@@ -63,7 +63,7 @@ async def test_the_explanation_of_a_run_has_nothing_of_another_that_overlaps_it(
 
 @pytest.mark.parametrize("seed", FEWER_SEEDS)
 async def test_a_repeated_run_is_judged_by_its_new_jobs_alone(world, monkeypatch, seed):
-    first = Chain.random(seed)._replace(indexed="")
+    first = Chain.random(seed)
     others = [stage for stage in ("", *first.stages) if stage != first.broken]
     second = first._replace(broken=random.Random(f"repeat {seed}").choice(others))
     night = Night(world, monkeypatch)
