@@ -1,11 +1,11 @@
 """The series from which the alerts on `wait-for` are made, under a whole replica."""
 
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
 
 from konductor_core.controller.observability import condition_waits
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from tests.controller.wiring.replica import Replica, _without_sockets
+from tests.controller.wiring.reporting.wait_metric import samples, states
 from tests.controller.wiring.waiting.revisions import owned_by
 from tests.controller.wiring.waiting.shop import database, job, starts
 
@@ -15,15 +15,6 @@ pytestmark = pytest.mark.skipping_loop
 
 PENDING = {"status": {"ready": 0}}
 SUSPENDED = {"spec": {"suspend": True}, "status": {"ready": 0, "active": 0}}
-
-
-def samples(replica, metric="konductor_wait_for_seconds"):
-    families = text_string_to_metric_families(replica.controller.metrics_text().decode())
-    return [sample for family in families for sample in family.samples if sample.name == metric]
-
-
-def states(replica):
-    return {sample.labels["name"]: sample.labels["state"] for sample in samples(replica)}
 
 
 async def waiting_job(world, name, wait_for):

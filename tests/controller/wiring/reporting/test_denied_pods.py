@@ -16,7 +16,7 @@ from konductor_core.values.members import JobStamp
 from tests.controller.wiring.bound import GATED
 from tests.controller.wiring.gated import is_gated
 from tests.controller.wiring.replica import Replica, _without_sockets
-from tests.controller.wiring.reporting.test_condition_waits import states
+from tests.controller.wiring.reporting.wait_metric import states
 from tests.controller.wiring.waiting.revisions import owned_by
 
 __all__ = ["_without_sockets"]

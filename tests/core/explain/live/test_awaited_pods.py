@@ -1,41 +1,22 @@
 """From an awaited Job, workload or Service to the pod that matters."""
 
-from types import SimpleNamespace
-
 import pytest
 
-from koncli.cluster.awaited_pods import PodReader
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import obstacles
-from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.pods.annotations import STOPPED
 from konductor_core.values.origins import Origin
+from tests.core.explain.live.awaited import READY, pending, snapshot
 from tests.core.explain.live.given import check, gate
-from tests.support.awaited_pods import exited, pod, service, waiting
+from tests.support.awaited_pods import exited, pod, waiting
 from tests.support.snapshots import NOW, commands
 
 RUNS = {"state": {"running": {}}}
 NO_IMAGE = waiting("ImagePullBackOff", "app:9 not found")
-READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 GATED = {"schedulingGates": [{"name": "konductor.io/wait"}]}
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "Insufficient cpu"}
-
-
-def pending(kind, name, **more):
-    return Unmet(check(kind, name, "Complete" if kind == "Job" else "Ready", "Pending", **more), "pending", "Pending")
-
-
-def snapshot(waits, pods, *, events=(), jobs=(), statuses=(), origins=None):
-    """With None for `pods`, the user may not list them."""
-    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events, "jobs": jobs}
-    cluster = SimpleNamespace(has_redis=True, get=lambda _, kind, *__: {} if pods is None else {"items": lists[kind]})
-    gated = tuple(GatedPod(name, NOW - 5_000, (unmet,)) for name, unmet in waits.items())
-    return PodReader(cluster).add_pods(
-        NamespaceSnapshot("etl", statuses, WaitNotes(NOW, gated=gated), origins=origins or {})
-    )
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from konductor_core.rules.lifecycle.pods import Pod
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import Kind
-from tests.core.explain.live.test_awaited_pods import pending
-from tests.core.explain.live.test_awaited_pods import snapshot as snapshot_with_conditions
+from tests.core.explain.live.awaited import pending
+from tests.core.explain.live.awaited import snapshot as snapshot_with_conditions
 from tests.support.awaited_pods import pod, waiting
 from tests.support.snapshots import MINUTE, NOW, barrier, commands, lease, permits, waiter
 

@@ -10,10 +10,10 @@ from konductor_core.explain.live.overview import overview
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
+from tests.core.explain.live.awaited import READY, pending, snapshot
+from tests.core.explain.live.ended_jobs import snapshot as snapshot_of_origins
+from tests.core.explain.live.ended_jobs import timed_out
 from tests.core.explain.live.given import check
-from tests.core.explain.live.test_awaited_pods import READY, pending, snapshot
-from tests.core.explain.live.test_failed_jobs import snapshot as snapshot_of_origins
-from tests.core.explain.live.test_failed_jobs import timed_out
 from tests.support.awaited_pods import exited, pod
 from tests.support.snapshots import commands
 

@@ -6,12 +6,12 @@ import pytest
 
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
-from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, WaitNotes
 from konductor_core.models import BarrierSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.failed_jobs import JobFailure
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
+from tests.core.explain.live.ended_jobs import snapshot, timed_out
 from tests.support.snapshots import MINUTE, NOW, barrier, commands, mutex
 
 EXTRACT = Origin("Job", "extract", created_ms=1, started_ms=1, run="monday", result=Result("failed", 4))
@@ -19,18 +19,8 @@ TIMED_OUT_IN_INIT = Result("failed", 3)
 DELETED = Result("stopped", reason="Deleted")
 
 
-def timed_out(name, target="job/extract", job=""):
-    waited = (PastWait(target, 9, job, is_met=False),)
-    return Origin("Job", name, created_ms=2, run="monday", awaits=(target,), waited=waited, result=Result("failed"))
-
-
 def gave_up(target, result=TIMED_OUT_IN_INIT):
     return Origin("Job", "load", created_ms=2, unfinished_waits=(target,), result=result)
-
-
-def snapshot(*origins, statuses=(), **job_failures):
-    pods = {f"p{number}": origin for number, origin in enumerate(origins)}
-    return NamespaceSnapshot("etl", statuses, WaitNotes(NOW), origins=pods, job_failures=job_failures)
 
 
 def texts(night):
