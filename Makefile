@@ -1,5 +1,5 @@
 # Every target makes its own .venv and installs what it needs, so that the first command on a fresh machine works.
-# It needs Python 3.11 or newer with its venv module, make and git. PYTHON=/path/to/python chooses the Python.
+# It needs Python 3.14 or newer with its venv module, make and git. PYTHON=/path/to/python chooses the Python.
 
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
@@ -51,7 +51,7 @@ ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --conte
 # What `make images` builds with, and the registry in the images' names.
 DOCKER ?= docker
 IMAGES ?= $(shell sed -n 's/^  registry: //p' deploy/chart/values.yaml)
-# What is added to each build, such as --platform, --push, or --build-arg BASE=docker.io/library/python:3.13-slim-trixie@sha256:...
+# What is added to each build, such as --platform, --push, or --build-arg BASE=docker.io/library/python:3.15-slim-trixie@sha256:...
 BUILD_ARGS ?=
 # For `make deploy`: another context than the current one, and what is added to each push and to `helm upgrade`.
 CONTEXT ?=
@@ -64,7 +64,7 @@ SUBMAKE = $(MAKE)
 # The value of a variable if it is on the command line. One that happens to be in the environment must not choose a cluster.
 typed = $(if $(filter command line,$(origin $1)),$($1))
 SOURCE = $(shell sed -n 's/^Repository = "\(.*\)"/\1/p' pyproject.toml)
-LOCK = $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --generate-hashes \
+LOCK = $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.15 --generate-hashes \
   --no-annotate --no-header --no-emit-index-url --no-emit-find-links
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 
@@ -316,13 +316,13 @@ $(BENCH)/.bench: pyproject.toml $(BENCH)/.made
 	@$(BENCH)/bin/python -m pip install --quiet --disable-pip-version-check --no-deps redis-semaphore-eval==0.3.0
 	@touch $@
 
-# The first Python that is new enough, under any of its names.
+# Airflow and Dagster do not run on 3.15 yet, so 3.14 comes first. Then any Python that is new enough.
 $(VENV)/.made $(BENCH)/.made: %/.made:
-	@for python in $(PYTHON) python3 python python3.15 python3.14 python3.13 python3.12 python3.11; do \
-	  "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && break; python=; \
+	@for python in $(PYTHON) python3.14 python3 python python3.15; do \
+	  "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null && break; python=; \
 	done; \
 	if [ -z "$$python" ]; then \
-	  echo "Konductor needs Python 3.11 or newer; found $$(python3 --version 2>/dev/null || echo none). Install one, or say: make PYTHON=/path/to/python" >&2; \
+	  echo "Konductor needs Python 3.14 or newer; found $$(python3 --version 2>/dev/null || echo none). Install one, or say: make PYTHON=/path/to/python" >&2; \
 	  exit 1; \
 	fi; \
 	"$$python" -m venv $* || { rm -rf $*; \

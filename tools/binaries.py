@@ -18,9 +18,8 @@ PACKAGES: Final = {
     "actionlint": "actionlint",
     "helm": "kubernetes-helm",
     "kubectl": "kubernetes-client",
-    "pyright": "pyright nodejs>=20",
-    "python3": "python",  # the newest
-    "python3.13": "python=3.13",
+    "pyright": "pyright nodejs>=26",
+    "python3.15": "python=3.15",
 }
 """Program → its packages in conda-forge."""
 _BIN: Final = Path(sys.prefix) / "bin"

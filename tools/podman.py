@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tools.binaries import PACKAGES, from_conda
+from tools.binaries import from_conda
 from tools.stamps import VERSION
 
 if TYPE_CHECKING:
@@ -80,8 +80,8 @@ class Podman:
                 return name
         if self.call("pull", "--quiet", base.official).returncode == 0:
             return base.official
-        python = from_conda(PACKAGES[f"python{base.python}"]).parent
-        command = [str(ROOT / "tools/base-image"), str(python), base.debian, base.stand_in]
+        python = from_conda(f"python={base.python}").parent
+        command = [str(ROOT / "tools/base-image"), str(python), base.python, base.debian, base.stand_in]
         subprocess.run(command, stdout=sys.stderr, check=True)  # noqa: S603
         return base.stand_in
 

@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7.0.0
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3.2.1  # .ci/install takes programs from conda-forge
         with:
           init-shell: none
@@ -39,7 +39,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: make demo
       - run: make test
       - run: .venv/bin/python -m pytest tests/local/containers/test_outside_linux.py

@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - name: Build the wheel and the source distribution
         run: |
           grep -qx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
@@ -57,7 +57,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - uses: docker/setup-qemu-action@v4.2.0
       - uses: docker/setup-buildx-action@v4.3.0
       - uses: docker/login-action@v4.1.0

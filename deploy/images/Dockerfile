@@ -6,7 +6,7 @@
 #     konductor         the controller and the webhook
 #
 # The same base, wheel and lock files give the same images. Releases name the base by its digest.
-ARG PYTHON=3.13
+ARG PYTHON=3.15
 # A tag without the Debian release would move to the next one, on which bundle.py has never run.
 ARG DEBIAN=trixie
 ARG BASE=docker.io/library/python:${PYTHON}-slim-${DEBIAN}

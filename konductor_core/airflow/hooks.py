@@ -6,13 +6,12 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
-from airflow.sdk import Connection, get_current_context
+from airflow.sdk import BaseHook, Connection, get_current_context
 from asgiref.sync import sync_to_async
 
 from konductor_core import flows
 from konductor_core.aio import AsyncKonductor
 from konductor_core.airflow import templates, tries
-from konductor_core.airflow.compat import BaseHook
 from konductor_core.client import Konductor
 from konductor_core.errors import BarrierFailed, Denied, InvalidInput, KonductorError, instead, one_line
 from konductor_core.settings.config import CONNECTION_SETTINGS, SOURCES, Settings

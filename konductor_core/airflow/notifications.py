@@ -6,10 +6,9 @@ from collections.abc import Collection, Iterator
 from copy import copy
 from typing import TYPE_CHECKING, Any
 
-from airflow.sdk import DAG
+from airflow.sdk import DAG, BaseNotifier
 
 from konductor_core.airflow import templates
-from konductor_core.airflow.compat import BaseNotifier
 from konductor_core.airflow.hooks import KonductorHook
 from konductor_core.errors import InvalidInput
 
@@ -71,7 +70,7 @@ class _BarrierNotifier(BaseNotifier):
         if not can_render_run:
             raise InvalidInput(
                 f"Airflow has not told this DAG's callback its run, so barrier/{self.barrier} learns nothing: "
-                "with Airflow 3.0, use KonductorFailOperator or task_callbacks"
+                "use KonductorFailOperator or task_callbacks"
             )
         if not isinstance(context["dag"], DAG):  # `airflow dags test` passes a serialized DAG, which cannot render
             context["dag"] = DAG(context["dag"].dag_id, schedule=None)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator
+from airflow.sdk.exceptions import AirflowFailException
 
 from konductor_core.airflow import templates
-from konductor_core.airflow.compat import AirflowFailException
 from konductor_core.airflow.hooks import KonductorHook
 
 if TYPE_CHECKING:

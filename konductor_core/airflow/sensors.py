@@ -5,16 +5,10 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final
 
-from airflow.sdk import BaseSensorOperator
+from airflow.sdk import BaseSensorOperator, conf, timezone
+from airflow.sdk.exceptions import AirflowFailException, AirflowSensorTimeout, AirflowSkipException
 
 from konductor_core.airflow import templates
-from konductor_core.airflow.compat import (
-    AirflowFailException,
-    AirflowSensorTimeout,
-    AirflowSkipException,
-    conf,
-    timezone,
-)
 from konductor_core.airflow.hooks import KonductorHook
 from konductor_core.airflow.triggers import KonductorTrigger, event_of, latch_of
 from konductor_core.errors import KonductorError, Unavailable, WaitTimeout

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from airflow.sdk import timezone
 from airflow.triggers.base import BaseTrigger, TriggerEvent
 
-from konductor_core.airflow.compat import timezone
 from konductor_core.airflow.hooks import KonductorHook
 from konductor_core.errors import Failed, InvalidInput, KonductorError, WaitTimeout, quoted
 from konductor_core.values.identity import Kind, ObjectRef

@@ -120,7 +120,7 @@ async def resource_changed(event: kopf.RawEvent, memo: kopf.Memo, param: Any = N
     """Put a changed resource into the cache, whose event handler queues it for `Reconciler.reconcile`."""
     controller: Controller = memo.controller
     controller.watch.apply(Resource.of(param, event["object"]), event["type"])
-    await asyncio.sleep(0)  # since Python 3.12, kopf would handle all queued events of an object in one turn
+    await asyncio.sleep(0)  # or kopf would handle all queued events of an object in one turn
 
 
 # `HttpServer` calls the probes. kopf's own server has a single route, and repeats an answer for ten seconds.

@@ -12,7 +12,7 @@ INTERVAL: Final = 0.05
 
 
 async def end(task: asyncio.Task[Any]) -> None:
-    """Cancel a task until it has ended: before Python 3.12, `wait_for` may swallow a cancellation."""
+    """Cancel a task until it has ended, in case it swallows a cancellation."""
     while not task.done():
         task.cancel()
         await asyncio.wait({task}, timeout=INTERVAL)

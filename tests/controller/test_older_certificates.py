@@ -13,15 +13,10 @@ from kubernetes.aio.client import Configuration
 
 from konductor_core.controller.handlers import login
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope, rules
-from tests.support.certificates import FLAWS, Authority, use_strict_defaults
+from tests.support.certificates import FLAWS, Authority
 from tests.support.servers import free_port
 
 pytestmark = pytest.mark.server
-
-
-@pytest.fixture(autouse=True)
-def _strict_defaults(monkeypatch):
-    use_strict_defaults(monkeypatch)
 
 
 @contextlib.asynccontextmanager

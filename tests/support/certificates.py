@@ -8,11 +8,9 @@ ca.issue("server", "localhost", "127.0.0.1")   # a Pair of files
 from __future__ import annotations
 
 import ipaddress
-import ssl
-import sys
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -22,9 +20,7 @@ from cryptography.x509.oid import NameOID
 if TYPE_CHECKING:
     from pathlib import Path
 
-    import pytest
-
-__all__ = ["FLAWS", "Authority", "Pair", "use_strict_defaults"]
+__all__ = ["FLAWS", "Authority", "Pair"]
 
 FLAWS: Final = ("no key identifiers", "no key usage", "constraints not critical")
 """What older authorities get wrong, each of which `ssl.VERIFY_X509_STRICT` refuses."""
@@ -43,7 +39,7 @@ SIGNING: Final = x509.KeyUsage(
     encipher_only=False,
     decipher_only=False,
 )
-"""The use of an authority's key. From Python 3.13 on, a default context refuses an authority without it."""
+"""The use of an authority's key. A default context refuses an authority without it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,20 +48,6 @@ class Pair:
 
     certificate: Path
     key: Path
-
-
-def use_strict_defaults(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Give an older Python the default TLS context of Python 3.13."""
-    if sys.version_info >= (3, 13):
-        return
-    create = ssl.create_default_context
-
-    def create_strict(*arguments: Any, **options: Any) -> ssl.SSLContext:
-        context = create(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", create_strict)
 
 
 def _name(text: str) -> x509.Name:

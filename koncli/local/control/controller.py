@@ -137,7 +137,7 @@ class LocalController:
         stopping = asyncio.create_task(pod.until_stopping())
         await asyncio.wait({waiting, stopping}, return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()
-        # Cancel until the task has ended: before Python 3.12, `asyncio.wait_for` may swallow a cancellation.
+        # Cancel until the task has ended, in case it swallows a cancellation.
         while not waiting.done():
             waiting.cancel()
             await asyncio.wait({waiting}, timeout=_POLL_S)

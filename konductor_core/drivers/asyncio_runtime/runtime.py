@@ -144,7 +144,7 @@ class AsyncBackground:
     async def ended(self) -> None:
         """Wait until all tasks have ended, and the event loop has closed the connections that were aborted."""
         while self._tasks:
-            self.cancel()  # before Python 3.12, redis-py may swallow a cancellation
+            self.cancel()  # again in each round, in case a task swallows a cancellation
             await asyncio.wait(self._tasks, timeout=0.05)
         await sleep(0)
 

@@ -78,7 +78,7 @@ def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path
         connection.open(30)
         with accepted.result():  # the server has sent session tickets, which are not read yet
             connection.shut_down()
-            with pytest.raises((RedisError, OSError)):  # an end of file, or since Python 3.13 a reset
+            with pytest.raises((RedisError, OSError)):  # an end of file, or a reset
                 connection.read()
         connection.close()
 

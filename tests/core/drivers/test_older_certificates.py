@@ -17,7 +17,7 @@ import redis.asyncio
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
-from tests.support.certificates import FLAWS, Authority, use_strict_defaults
+from tests.support.certificates import FLAWS, Authority
 from tests.support.clusters import SLOTS
 from tests.support.servers import Server, free_port, until
 
@@ -56,8 +56,7 @@ class Site:
 
 
 @pytest.fixture
-def new_site(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[str], Site]]:
-    use_strict_defaults(monkeypatch)
+def new_site() -> Iterator[Callable[[str], Site]]:
     with ExitStack() as stack:
         yield lambda flaw: Site(stack, flaw)
 

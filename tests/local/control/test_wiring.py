@@ -60,7 +60,7 @@ async def hold_loop(k, pods):
         try:
             yield
         finally:
-            while not running.done():  # before Python 3.12, `wait_for` may swallow a cancellation
+            while not running.done():
                 running.cancel()
                 await asyncio.wait({running}, timeout=0.1)
 

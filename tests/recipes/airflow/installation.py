@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 PATIENCE = 300
 TOOL = os.environ.get("KONDUCTOR_TEST_AIRFLOW", "airflow")
 """The requirements that are tested: `make test-airflow-oldest` chooses others."""
-IS_OLDEST = TOOL == "airflow-oldest"
 
 
 class Airflow:

@@ -10,7 +10,6 @@ import pytest
 
 from konductor_core import BarrierFailed, Konductor
 from konductor_core.airflow import pod_annotations
-from tests.recipes.airflow.installation import IS_OLDEST
 
 if TYPE_CHECKING:
     from tests.recipes.airflow.installation import Airflow
@@ -30,8 +29,6 @@ def run(new_airflow, shared_servers):
     airflow = new_airflow()
     airflow.connect("konductor_default", conn_type="konductor", host=url, schema="etl")
     airflow.add_dag((Path(__file__).parent / "dags/provider.py").read_text())
-    if IS_OLDEST:
-        airflow("dags", "reserialize")  # its `dags test` finds only DAGs that are in the database
     with Konductor(url, namespace="etl", run=DAY) as client:
         for name in (
             "open",
@@ -222,7 +219,7 @@ def test_airflow_finds_the_hook_for_each_form_of_a_connection(new_airflow, fresh
     airflow.connect("variables", conn_type="konductor", schema="etl")
     airflow.connect("unmixed", conn_type="konductor", host=address, schema="etl")
     script = """
-from konductor_core.airflow.compat import BaseHook
+from airflow.sdk import BaseHook
 for name in ("uri", "url", "variables", "unmixed"):
     print(name, *BaseHook.get_hook(name).test_connection())
 """

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from konductor_core import Konductor
-from tests.recipes.airflow.installation import IS_OLDEST, wait
+from tests.recipes.airflow.installation import wait
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -68,8 +68,7 @@ def test_a_killed_task_is_reported(airflow, client):
     airflow("dags", "trigger", "killed", "--run-id=killed")
     wait_for_run(airflow, "killed", "failed")
     assert barriers["by-operator"].status().phase == "Failed"
-    if not IS_OLDEST:  # Airflow 3.0 tells a DAG's callback nothing
-        wait(lambda: barriers["by-dag"].status().phase == "Failed", "the DAG's callback has run")
+    wait(lambda: barriers["by-dag"].status().phase == "Failed", "the DAG's callback has run")
 
 
 def test_a_cleared_task_counts_only_while_its_last_try_has_succeeded(airflow, client):
