@@ -5,7 +5,7 @@ from __future__ import annotations
 import multiprocessing
 import os
 import signal
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self
+from typing import TYPE_CHECKING, Any, Concatenate, Self
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -13,7 +13,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Crew"]
 
-P = ParamSpec("P")
 _FORK = multiprocessing.get_context("fork")
 
 
@@ -23,7 +22,7 @@ class Crew:
     What a worker sends reaches the benchmark through `pipes`. Fork before any thread is started.
     """
 
-    def __init__(
+    def __init__[**P](
         self, size: int, work: Callable[Concatenate[Connection, P], None], *args: P.args, **kwargs: P.kwargs
     ) -> None:
         self.pipes: list[Connection] = []

@@ -26,7 +26,7 @@ def _processor() -> str:
     try:
         rows = Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines()
         return next(row.split(":", 1)[1].strip() for row in rows if row.startswith("model name"))
-    except (OSError, StopIteration):
+    except OSError, StopIteration:
         return platform.machine()
 
 

@@ -8,7 +8,7 @@ type `Key` is something else: the kind and name of an object.
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from koncli.follow import NO_CHANGE_DUE, PARALLEL_READS, Follower
 from konductor_core.errors import NotFound, Unreadable
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.models import Status
 
-AddPods: TypeAlias = "Callable[[namespace_snapshots.NamespaceSnapshot], namespace_snapshots.NamespaceSnapshot]"
+type AddPods = Callable[[namespace_snapshots.NamespaceSnapshot], namespace_snapshots.NamespaceSnapshot]
 """Returns a snapshot with the pods that it awaits, which are read from Kubernetes."""
 
 CALM_SECONDS: Final = 0.2

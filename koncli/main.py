@@ -8,10 +8,13 @@ import gc
 import os
 import signal
 import sys
-from types import FrameType
+from typing import TYPE_CHECKING
 
 from koncli.environment import restore_locale
 from koncli.terminated import TerminatedError, end_on
+
+if TYPE_CHECKING:
+    from types import FrameType
 
 
 def _terminate(signum: int, _frame: FrameType | None) -> None:
@@ -61,7 +64,7 @@ def _ended(how: str, code: int) -> int:
     try:
         sys.stderr.write(how + "\n")
         sys.stderr.flush()
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         pass  # stderr is closed
     return code
 

@@ -27,7 +27,7 @@ class TerminatedError(BaseException):
         self.signum = signum
 
 
-def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") -> None:
+def end_on(handlers: Mapping[int, Callable[[int, FrameType | None], object]]) -> None:
     """Install signal handlers that raise `TerminatedError` or `KeyboardInterrupt`, and see that the exception arrives.
 
     Python can lose a handler's exception in two places, so there a timer sends the signal again a moment later:
@@ -36,7 +36,7 @@ def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") 
     - During a finalizer, such as that of a connection, Python passes the exception to `sys.unraisablehook`.
     """
 
-    def handle(signum: int, interrupted: "FrameType | None") -> None:
+    def handle(signum: int, interrupted: FrameType | None) -> None:
         """Handle a signal, which has interrupted the stack frame `interrupted`."""
         if _would_lose_exception(interrupted):
             resend_soon(signum)
@@ -44,7 +44,7 @@ def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") 
             handlers[signum](signum, interrupted)
 
     def resend_soon(signum: int) -> None:
-        def resend(_alarm: int, interrupted: "FrameType | None") -> None:
+        def resend(_alarm: int, interrupted: FrameType | None) -> None:
             if _would_lose_exception(interrupted):
                 resend_soon(signum)
             else:
@@ -53,7 +53,7 @@ def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") 
         _signal.signal(_signal.SIGALRM, resend)
         _signal.setitimer(_signal.ITIMER_REAL, RESEND_AFTER_SECONDS)
 
-    def dropped(unraisable: "sys.UnraisableHookArgs") -> None:
+    def dropped(unraisable: sys.UnraisableHookArgs) -> None:
         """Send the signal again if the dropped exception is a signal's. Report any other exception as Python would."""
         error = unraisable.exc_value
         signum = error.signum if isinstance(error, TerminatedError) else _signal.SIGINT
@@ -68,7 +68,7 @@ def end_on(handlers: "Mapping[int, Callable[[int, FrameType | None], object]]") 
         _signal.signal(signum, handle)
 
 
-def _would_lose_exception(frame: "FrameType | None") -> bool:
+def _would_lose_exception(frame: FrameType | None) -> bool:
     """Return whether a stack frame is part of an import or of `sys.unraisablehook`."""
     hook = getattr(sys.unraisablehook, "__code__", None)
     while frame is not None:

@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager
 from http import HTTPStatus
 from ipaddress import ip_address, ip_network
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, cast
 from urllib.parse import quote, urlencode, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
@@ -54,7 +54,6 @@ __all__ = [
     "rules",
 ]
 
-T = TypeVar("T")
 
 PAGE: Final = 100
 """Items in one page of a list. Whole pods are often 10 KB of JSON, and take ten times that in memory."""
@@ -292,12 +291,12 @@ class KubernetesClient:
         page = await self._call("list", kind, query={"limit": "1"})
         return bool(page.get("items"))
 
-    async def list(self, kind: str, make: Callable[[Mapping[str, Any]], T]) -> list[T]:
+    async def list[T](self, kind: str, make: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """Return `make(object)` for every object of a kind in all namespaces."""
         items, _ = await self.snapshot(Scope(kind), make)
         return list(items)
 
-    async def snapshot(self, scope: Scope, make: Callable[[Mapping[str, Any]], T]) -> tuple[Sequence[T], str]:
+    async def snapshot[T](self, scope: Scope, make: Callable[[Mapping[str, Any]], T]) -> tuple[Sequence[T], str]:
         """Return `make(object)` for every object of a scope, and the `resourceVersion` from which a watch continues.
 
         Lists are read in pages, so that thousands of whole objects are never in memory together.
@@ -382,7 +381,7 @@ class KubernetesClient:
         preconditions = {"uid": uid, "resourceVersion": version} if version else {"uid": uid}
         try:
             await self._call("delete", ref.kind, ref.namespace, ref.name, body={"preconditions": preconditions})
-        except (ObjectMissing, Conflict):
+        except ObjectMissing, Conflict:
             return False
         return True
 
@@ -514,7 +513,7 @@ def _change(rule: RbacRule, line: bytes) -> tuple[str, dict[str, Any]]:
     try:
         event = json.loads(line)
         change, body = event["type"], event["object"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise ApiUnavailable("the Kubernetes API has sent half a line, and ended the watch") from None
     if change == "ERROR":  # the object is a Status, for whose code `_document` raises
         _document(rule, int(body.get("code") or 0), json.dumps(body).encode(), is_json_patch=False)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 else:
     ParamType = click.ParamType  # generic since click 8.3 only
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 _WHOLE_NUMBER = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
 
@@ -133,14 +132,14 @@ class ObjectName(Checked):
         return names_of(app, self._kind, incomplete)
 
 
-def name_argument(kind: Kind, *, many: bool = False, new: bool = False) -> Callable[[F], F]:
+def name_argument[F: Callable[..., Any]](kind: Kind, *, many: bool = False, new: bool = False) -> Callable[[F], F]:
     """Return the argument `NAME[/KEY]`. With `many` it may be repeated, and with `new` it takes no key."""
     if many:
         return click.argument("names", type=ObjectName(kind), nargs=-1, required=True, metavar="NAME[/KEY]...")
     return click.argument("name", type=ObjectName(kind, new=new), metavar="NAME" if new else "NAME[/KEY]")
 
 
-def combined(*parameters: Callable[[F], F]) -> Callable[[F], F]:
+def combined[F: Callable[..., Any]](*parameters: Callable[[F], F]) -> Callable[[F], F]:
     """Return several parameters as one decorator; help shows them in this order."""
 
     def decorate(function: F) -> F:
@@ -151,7 +150,7 @@ def combined(*parameters: Callable[[F], F]) -> Callable[[F], F]:
     return decorate
 
 
-def timeout_option(text: str) -> Callable[[F], F]:
+def timeout_option[F: Callable[..., Any]](text: str) -> Callable[[F], F]:
     """Return the option `--timeout` with the help of one command."""
     return click.option("--timeout", type=DURATION, metavar="DURATION", help=text)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import may_involve_failed_jobs, targets_with_pods
@@ -36,8 +36,6 @@ MAX_NAMESPACES_READ: Final = 5
 MAX_NAME_LISTS_READ: Final = 5
 CACHE_SECONDS: Final = 10.0
 """Seconds for which `top` and the web UI use the same lists."""
-
-_Listing = TypeVar("_Listing")
 
 
 class PodReader:
@@ -87,14 +85,14 @@ class PodReader:
         jobs = self._cached(_read_jobs, namespace) if has_failed_job_pod else {}
         return NamespacePods(pods["items"], services.get("items", ()), events.get("items", ()), jobs.get("items", ()))
 
-    def _cached(self, read: Callable[..., _Listing], *arguments: str) -> _Listing:
+    def _cached[Listing](self, read: Callable[..., Listing], *arguments: str) -> Listing:
         """Return `read(cluster, *arguments)`, from the cache if that is recent enough."""
         call = read, *arguments
         if call not in self._listings or time.monotonic() > self._listings[call][0] + CACHE_SECONDS:
             listing = read(self._cluster, *arguments)
             self._listings[call] = time.monotonic(), listing
         _, listing = self._listings[call]
-        return cast("_Listing", listing)
+        return cast("Listing", listing)
 
 
 def _read_jobs(cluster: Cluster, namespace: str) -> Json:

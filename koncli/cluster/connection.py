@@ -205,7 +205,7 @@ class Cluster:
             return dict(
                 json.loads(output_of((*self._kubectl, "get", "-n", namespace, "-o", "json", *words), self._env))
             )
-        except (KubectlError, ValueError):
+        except KubectlError, ValueError:
             return {}
 
     def get_all(self, *words: str) -> tuple[list[Json], str]:
@@ -221,14 +221,14 @@ class Cluster:
             output, cause = error.output, "; ".join(lines) or str(error).strip() or "kubectl has failed"
         try:
             return list(json.loads(output)["items"]), cause
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return [], cause or "kubectl's answer is no list"
 
     def installation(self) -> str:
         """Return the ID of this cluster, which is the uid of `ID_NAMESPACE`; "" if the user may not read it."""
         try:
             return str(self._get_raw(f"/api/v1/namespaces/{ID_NAMESPACE}")["metadata"]["uid"])
-        except (KubectlError, ValueError, KeyError):
+        except KubectlError, ValueError, KeyError:
             return ""
 
     def refusal(self) -> str:
@@ -238,7 +238,7 @@ class Cluster:
         """
         try:
             events = self._get_raw(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
-        except (KubectlError, ValueError, KeyError):
+        except KubectlError, ValueError, KeyError:
             return ""
         reports = [(event.get("lastTimestamp") or "", event["message"]) for event in events]
         _timestamp, latest_message = max(reports, default=("", ""))
@@ -366,7 +366,7 @@ class Cluster:
         try:
             data = json.loads(text).get("data") or {}
             return {name: b64decode(value).decode() for name, value in data.items()}
-        except (ValueError, AttributeError, TypeError):
+        except ValueError, AttributeError, TypeError:
             raise KubectlError("the API server's answer is no Secret") from None
 
     def _failure(self, text: str, get_command: str) -> Unavailable:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -30,10 +30,8 @@ if TYPE_CHECKING:
 
     from koncli.app import App
 
-F = TypeVar("F", bound="Callable[..., Any]")
 
-
-def _held_option(kind: Kind, metavar: str, text: str) -> Callable[[F], F]:
+def _held_option[F: Callable[..., Any]](kind: Kind, metavar: str, text: str) -> Callable[[F], F]:
     """Return the option, such as `--semaphore api=2`, that names a lock of this kind and the amount to hold."""
 
     def parse(value: str, what: str) -> tuple[str, int]:

@@ -107,7 +107,7 @@ def _sentinels(sentinels: Sentinels) -> Finding:
         try:
             words = str(sentinels.ask(host, "SENTINEL", "CKQUORUM", service)).split()
             usable = max(usable, int(words[1]))  # OK 3 usable Sentinels. …
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             continue
         except (RedisError, OSError) as error:
             unconfirmed += 1

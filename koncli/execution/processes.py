@@ -232,7 +232,7 @@ def descendants(root: int) -> list[int]:
                 # The fields follow the process's name, which is in parentheses and may contain any character.
                 fields = stat.read().rpartition(b")")[2].split()
             state, parent, threads = fields[0], fields[1], fields[17]
-        except (OSError, IndexError):  # it has just ended
+        except OSError, IndexError:  # it has just ended
             continue
         # Skip zombies (Z) and dead processes (X). But a process looks like a zombie as soon as its first thread has
         # ended, while its other threads run on.

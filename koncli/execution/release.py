@@ -172,7 +172,7 @@ class Completion(FinalCall):
                 self.run.complete(self.result or str(self.ended))
             else:
                 self.run.fail(str(self.ended or "the run was given up")[:TEXT_MAX])
-        except (AlreadyDone, LeaseLost):
+        except AlreadyDone, LeaseLost:
             self.gone = [self.run.ref]
         except KonductorError as error:
             self.outcome = error

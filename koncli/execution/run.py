@@ -11,7 +11,7 @@ import os
 import signal
 import sys
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import koncli.output.failures  # noqa: F401 - main needs it at the end, when this process may be unable to open a file
 from koncli.execution.program import find_program, not_started
@@ -34,10 +34,6 @@ if TYPE_CHECKING:
 
 GRACE_MS = 10_000
 """The default time between TERM and KILL. A third of the TTL is used if that is shorter."""
-
-H = TypeVar("H")
-"""What an acquisition returns: the leases, or the run (the lease) of a Once."""
-F = TypeVar("F", bound="FinalCall")
 
 
 def run_holding(
@@ -115,8 +111,12 @@ def _check_and_find_program(app: App, command: tuple[str, ...], grace: str | Non
     return find_program(command[0], app.env)
 
 
-def _acquire(label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]) -> F:
+def _acquire[H, F: FinalCall](
+    label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]
+) -> F:
     """Call `acquire`, and return the `FinalCall` that `end` makes for releasing what is now held.
+
+    `H` is what an acquisition returns: the leases, or the run (the lease) of a Once.
 
     If a signal or an error comes between the grant and the return, the leases are released here. On a terminal, Ctrl-C
     ends koncli by the signal itself.

@@ -295,7 +295,7 @@ class Terminal:
             self._fd = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY)
             if self._is_ours():
                 self._modes = termios.tcgetattr(self._fd)
-        except (OSError, termios.error):
+        except OSError, termios.error:
             pass
 
     @property

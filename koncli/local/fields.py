@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from koncli.output.formats import message
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
@@ -19,8 +19,6 @@ from konductor_core.values.names import check_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -197,7 +195,7 @@ class Fields:
                 )
                 self.refusals.refuse(self.place(str(name)), advice)
 
-    def _read(self, read: Callable[[Mapping[str, Any], str], T], name: str) -> T:
+    def _read[T](self, read: Callable[[Mapping[str, Any], str], T], name: str) -> T:
         """Return a field, read by a function of `shapes`. A field of another type is refused, and counts as absent."""
         self._asked.add(name)
         try:

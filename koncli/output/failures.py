@@ -6,11 +6,14 @@ hint: create it: koncli semaphore create load-concurrency --permits N
 
 import os
 import sys
-from collections.abc import Callable, Iterable, Sequence
 from itertools import takewhile
+from typing import TYPE_CHECKING
 
 from koncli.output.formats import Output, message, print_error
 from konductor_core.errors import KonductorError, Unavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
 
 
 def _last_value(arguments: Sequence[str], short: str, long: str) -> str | None:

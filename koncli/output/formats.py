@@ -4,13 +4,15 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
 
 from konductor_core.errors import KonductorError, one_line
 from konductor_core.values import process
 from konductor_core.values.clock import container_age
 from konductor_core.values.durations import HOUR, about
-from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from konductor_core.values.identity import ObjectRef
 
 Document = Mapping[str, object] | Sequence[object]
 

@@ -7,11 +7,13 @@ import os
 import sys
 import threading
 import time
-from types import TracebackType
-from typing import Protocol, Self
+from typing import TYPE_CHECKING, Protocol, Self
 
 from konductor_core.errors import one_line
 from konductor_core.values.durations import about
+
+if TYPE_CHECKING:
+    from types import TracebackType
 
 REWRITE_SECONDS = 1.0
 """The time between two rewrites of the line on a terminal, so that its countdown moves."""
@@ -85,7 +87,7 @@ class Waiting:
         """Replace the terminal's present line. A line that wrapped could not be erased, so the text is cut."""
         try:
             columns = os.get_terminal_size(sys.stderr.fileno()).columns or 80
-        except (OSError, ValueError):
+        except OSError, ValueError:
             columns = 80
         self._write(_ERASE_LINE + self._line()[: max(1, columns - 1)])
 

@@ -260,7 +260,7 @@ def _times_of(cron_job: Json, pattern: str, run: str) -> list[datetime]:
         reason = f"no {Annotation.RUN} links it to the waiting Job"
     except InvalidInput as error:  # the run recurs, or its pattern has a label that only the pods have
         reason = error.message
-    except (ValueError, LookupError, OverflowError):
+    except ValueError, LookupError, OverflowError:
         reason = f"they cannot be computed from the schedule {quoted(spec['schedule'])} and its time zone"
     of_run = f" in run {quoted(run)}" if run else ""
     message = f"the times of cronjob/{name}{of_run} are ambiguous: {reason}"

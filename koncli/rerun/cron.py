@@ -31,7 +31,7 @@ def check_scheduled(cron_job: Json, moment: datetime, now: datetime) -> None:
     schedule = f"the schedule {quoted(spec['schedule'])} of cronjob/{name}"
     try:
         before, after = nearest_times(cron_job, min(moment, now))
-    except (ValueError, LookupError, OverflowError):
+    except ValueError, LookupError, OverflowError:
         raise InvalidInput(f"{schedule} cannot be read", hint="check the time yourself, and add --force") from None
     if moment > now:
         problem = "is in the future"

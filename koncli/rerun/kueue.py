@@ -99,7 +99,7 @@ def _applied_spec(job: KubeJob) -> Json | None:
     try:
         applied = json.loads(job.annotations["kubectl.kubernetes.io/last-applied-configuration"])
         return dict(applied["spec"]) if isinstance(applied["spec"]["template"]["spec"], dict) else None
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         return None
 
 

@@ -247,5 +247,5 @@ def _fits_quota(message: str, part: str) -> bool:
             milli(amount, name, may_be_zero=True) <= milli(limits[name], name, may_be_zero=True)
             for name, amount in amounts.items()
         )
-    except (KeyError, InvalidInput):
+    except KeyError, InvalidInput:
         return False

@@ -293,7 +293,7 @@ class ClusterState:
             self.jobs[failure.job] = PipelineJob.scheduled(
                 self.cron_jobs[failure.cron_job], moment or datetime.fromisoformat(failure.scheduled), failure
             )
-        except (KeyError, ValueError, InvalidInput):
+        except KeyError, ValueError, InvalidInput:
             self.not_rerunnable[failure.job] = "has failed and was deleted: apply its manifest again"
 
     def _add_deleted_before(self, waiter: GatedPod) -> None:

@@ -115,7 +115,7 @@ def _leases_of(app: App, ref: ObjectRef) -> list[Holder]:
     try:
         status = handle.status()
         statuses = handle.keys(MAX_KEYS_READ).statuses if status.spec.keyed and not ref.key else [status]
-    except (NotFound, Unreadable):  # the reset reports the first, and may repair the second
+    except NotFound, Unreadable:  # the reset reports the first, and may repair the second
         return []
     return [lease for status in statuses if isinstance(status, PermitStatus) for lease in status.holders]
 

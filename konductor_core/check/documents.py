@@ -137,7 +137,7 @@ def _annotation_offsets(lines: tuple[str, ...], template: Path) -> dict[str, int
         for step in (*template, "metadata", "annotations"):
             node = node.value[step] if isinstance(step, int) else {key.value: value for key, value in node.value}[step]
         return {key.value: key.start_mark.line for key, _ in node.value}
-    except (yaml.YAMLError, StopIteration, LookupError, TypeError, ValueError, AttributeError):
+    except yaml.YAMLError, StopIteration, LookupError, TypeError, ValueError, AttributeError:
         return {}
 
 

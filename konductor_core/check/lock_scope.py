@@ -73,5 +73,5 @@ def _only_waits(container: Json, namespace: str) -> bool:
     try:
         verbs = {step.verb for step in steps_of(command, namespace)}
         return "wait" in verbs and "acquire" not in verbs and not unseen(command)
-    except (RecursionError, ValueError):  # an odd command must not get a workload's pod refused
+    except RecursionError, ValueError:  # an odd command must not get a workload's pod refused
         return False

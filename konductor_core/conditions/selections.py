@@ -4,13 +4,16 @@ A *run* is the value of the annotation `konductor.io/run`, such as a release's v
 Jobs of other runs. Does no I/O.
 """
 
-from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.conditions.observed_states import ObservedState
-from konductor_core.models import Condition
 from konductor_core.models.wait_conditions import FINISHED
 from konductor_core.values.selectors import is_selector, selects
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from konductor_core.models import Condition
 
 __all__ = ["ANY_JOB", "NAMED", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_state"]
 

@@ -186,7 +186,7 @@ def take_over(settings: ControllerSettings) -> None:
 
     try:
         asyncio.run(commands.take_over(settings))
-    except (KeyboardInterrupt, Unavailable):
+    except KeyboardInterrupt, Unavailable:
         click.echo("the takeover has not finished: repeat it, because no controller may work meanwhile", err=True)
         raise
 
@@ -320,7 +320,7 @@ def main() -> int:
         return _print_error(error.message, error.hint, error.exit_code)
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 1
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         return 130
     except ImportError as error:
         package = (error.name or "").partition(".")[0]

@@ -15,7 +15,7 @@ from collections.abc import Hashable
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import Unavailable
 from konductor_core.flows.protocol.unreadable import may_be_bug
@@ -38,8 +38,6 @@ WORK_TIMEOUT_SECONDS: Final = 60.0
 CROWDED_KEY_COUNT: Final = 1_000
 """With this many due keys, a namespace is *crowded*: see `WorkQueue.is_crowded`."""
 
-K = TypeVar("K", bound=Hashable)
-
 
 @dataclass(slots=True)
 class _Backoff:
@@ -53,7 +51,7 @@ class _Backoff:
     """How many calls in a row have failed."""
 
 
-class WorkQueue(Generic[K]):
+class WorkQueue[K: Hashable]:
     """Calls `work` for each key when the key is due. All times are seconds of the event loop's clock.
 
     `work` returns the seconds until its key is due again, or None. If it raises, the exception is logged, and the key

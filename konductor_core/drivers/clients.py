@@ -7,7 +7,7 @@ protocol, decoding and retries stay its own, and handles can be pickled and used
 from __future__ import annotations
 
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from urllib.parse import quote
 
 import redis
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ASYNCIO", "THREADS", "ClientDescription", "RedisClient", "describe"]
 
-_Classes: TypeAlias = tuple[type, type]
+type _Classes = tuple[type, type]
 """The class of a client for one server, and that for a cluster."""
 THREADS: Final = (redis.Redis, redis.RedisCluster)
 ASYNCIO: Final = (redis.asyncio.Redis, redis.asyncio.RedisCluster)

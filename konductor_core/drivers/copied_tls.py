@@ -1,6 +1,6 @@
 """Applies the rule of `values.older_certificates` to connections that Konductor copies from a user's redis-py client.
 
-That rule turns off the *strict flag*, `VERIFY_X509_STRICT`, with which Python 3.13 refuses older certificates that
+That rule turns off the *strict flag*, `VERIFY_X509_STRICT`, with which Python refuses older certificates that
 kubectl and redis-cli accept, such as those of Memorystore.
 
 redis-py creates the TLS context of such a connection. Newer versions share that context with the user's own

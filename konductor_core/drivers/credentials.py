@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import TYPE_CHECKING, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Protocol
 
 from redis import credentials
 from redis.exceptions import AuthenticationError
@@ -84,7 +84,7 @@ class _Provided:
         return auth_arguments
 
 
-Credentials: TypeAlias = _FromSettings | _Provided
+type Credentials = _FromSettings | _Provided
 """The source of the arguments of AUTH."""
 
 

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import redis
 
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 __all__ = ["FIXED", "Address", "Options", "Remap", "Target", "certified_name", "options_of", "packed"]
 
-Address: TypeAlias = tuple[str, int]
+type Address = tuple[str, int]
 """Host and port."""
-Target: TypeAlias = Address | str
+type Target = Address | str
 """The address of a server, or the path of its Unix socket."""
-Remap: TypeAlias = Callable[[Address], Address]
+type Remap = Callable[[Address], Address]
 
 _HIREDIS: Final = import_module("hiredis") if redis.utils.HIREDIS_AVAILABLE else None
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.maintenance.gated_waiters import count_waiter, drop_waiter
@@ -62,7 +62,7 @@ MEMORY_MS: Final = 168 * HOUR
 """How long the record of a hold outlives its Job, or a barrier without keys."""
 EVENTS_READ: Final = 100
 
-Verdict: TypeAlias = Literal["keep", "give-up"] | HoldOutcome
+type Verdict = Literal["keep", "give-up"] | HoldOutcome
 """What becomes of a hold. One that is given up counts as lost for later pods. An outcome ends it."""
 
 _BY_PHASE: Final[dict[str, Verdict]] = {"Waiting": "keep", "Open": "Opened", "Failed": "Failed"}

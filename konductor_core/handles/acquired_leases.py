@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.settings.callers import asking_thread_or_task, current_thread_or_task
 
@@ -12,7 +12,6 @@ if TYPE_CHECKING:
 
 __all__ = ["AcquiredLeases", "warn_ended_before", "warn_nothing_released", "warn_other_released"]
 
-H = TypeVar("H", bound="LeaseBase")
 
 MIN_LEASES_FOR_SWEEP: Final = 64
 """With so many leases, `add` forgets those that have ended without a release."""
@@ -20,7 +19,7 @@ MIN_LEASES_FOR_SWEEP: Final = 64
 _log: Final = logging.getLogger("konductor_core")
 
 
-class AcquiredLeases(Generic[H]):
+class AcquiredLeases[H: LeaseBase]:
     """The leases of a handle, oldest first. A lease removes itself when Redis has answered its release."""
 
     def __init__(self) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
 from functools import wraps
 from math import inf
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Protocol, Self, cast
 
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
@@ -57,16 +57,11 @@ class _Held(Protocol):
     ) -> Awaitable[None]: ...
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
-L = TypeVar("L", bound=Limited)
-H = TypeVar("H", bound=_Held)
-
 _CALLBACKS: Final[set[asyncio.Future[Any]]] = set()
 """The running tasks of `on_lost`. An event loop keeps only weak references to its tasks."""
 
 
-def even_if_interrupted(
+def even_if_interrupted[L: Limited, **P, T](
     method: Callable[Concatenate[L, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[L, P], Coroutine[Any, Any, T]]:
     """Run a method of a lease again if its task is cancelled, then raise the cancellation.
@@ -422,7 +417,7 @@ class _LeaseTask:
             await asyncio.wait({self._task})
 
 
-async def serve_until_lost(serve: Callable[[AsyncLease], Awaitable[T]], lease: AsyncLease) -> T | None:
+async def serve_until_lost[T](serve: Callable[[AsyncLease], Awaitable[T]], lease: AsyncLease) -> T | None:
     """Await `serve` with the lease, and cancel it once the lease is lost; return its result, or None if it has none."""
     task = asyncio.ensure_future(serve(lease))
     loss_task = asyncio.create_task(lease.lost.wait())
@@ -438,7 +433,7 @@ async def serve_until_lost(serve: Callable[[AsyncLease], Awaitable[T]], lease: A
     return task.result()
 
 
-class Acquiring(Coroutine[Any, Any, H]):
+class Acquiring[H: _Held](Coroutine[Any, Any, H]):
     """The coroutine of an acquire: `await` it for a lease, or use it in `async with`.
 
     A task can run it, and Python warns if it is never awaited.
@@ -486,7 +481,7 @@ class Acquiring(Coroutine[Any, Any, H]):
             await self._lease.__aexit__(kind, error, trace)
 
 
-def acquiring(function: Callable[P, Coroutine[Any, Any, H]]) -> Callable[P, Acquiring[H]]:
+def acquiring[**P, H: _Held](function: Callable[P, Coroutine[Any, Any, H]]) -> Callable[P, Acquiring[H]]:
     """Let `async with` hold the lease that a coroutine function returns."""
 
     @wraps(function)
@@ -535,7 +530,7 @@ class AsyncGuard(AsyncGuarded):
         self._take = take
         self._acquire = acquire
 
-    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+    def __call__[**P, T](self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the coroutine runs, or an async generator from its first value to its end.
 
         Raises `TypeError` for other functions, since they cannot wait for the lease.

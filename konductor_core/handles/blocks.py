@@ -10,14 +10,13 @@ manager. If an end cannot be identified, the lease is released late.
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from types import FrameType
 
 __all__ = ["Blocks"]
 
-H = TypeVar("H")
 
 _METHODS_OF_MANAGERS: Final = frozenset(
     {"__enter__", "__exit__", "__aenter__", "__aexit__", "enter_context", "enter_async_context"}
@@ -48,7 +47,7 @@ class _CallSite(NamedTuple):
         return cls(line=(id(frame), code, frame.f_lineno), instruction=frame.f_lasti)
 
 
-class Blocks(Generic[H]):
+class Blocks[H]:
     """The leases of the open blocks of one handle or guard.
 
     An end that cannot be identified may be that of any block that is open then. The leases of all those blocks are kept

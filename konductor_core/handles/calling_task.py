@@ -8,17 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import partial, update_wrapper
-from types import MethodType
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from konductor_core.settings.callers import asking_thread_or_task, on_behalf_of
 
 __all__ = ["for_calling_task"]
 
-F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, Any]])
 
-
-def for_calling_task(method: F) -> F:
+def for_calling_task[F: Callable[..., Coroutine[Any, Any, Any]]](method: F) -> F:
     """Let a method find the leases of the task that calls it, whichever task runs its coroutine."""
     return cast("F", update_wrapper(_ForCallingTask(method), method))
 
@@ -26,12 +23,9 @@ def for_calling_task(method: F) -> F:
 class _ForCallingTask(partial[Any]):
     """Wraps a method, and records the calling task when the coroutine is created.
 
-    The body of an `async def` would start too late to see its caller. This is a `partial`, because that still counts as
-    a coroutine function.
+    The body of an `async def` would start too late to see its caller. This is a `partial`, because that binds as a
+    method, and still counts as a coroutine function.
     """
-
-    def __get__(self, handle: object, _owner: type | None = None) -> object:
-        return self if handle is None else MethodType(self, handle)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:  # noqa: ANN401 - those of the method
         return self._run(asking_thread_or_task(), partial(self.func, *args, **kwargs))

@@ -14,7 +14,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapp
 from contextlib import suppress
 from functools import partial, wraps
 from math import inf
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Self, cast
 
 from konductor_core.drivers.thread_runtime.poller import poll
 from konductor_core.drivers.thread_runtime.runtime import Flag, check_callback, spawn
@@ -50,12 +50,8 @@ __all__ = [
 HEADSTART: Final = 0.5
 """Seconds by which a lease's renewal thread starts before the first renewal. The start may be one poll late."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
-L = TypeVar("L", bound=Limited)
 
-
-def even_if_interrupted(method: Callable[Concatenate[L, P], T]) -> Callable[Concatenate[L, P], T]:
+def even_if_interrupted[L: Limited, **P, T](method: Callable[Concatenate[L, P], T]) -> Callable[Concatenate[L, P], T]:
     """Run a method of a lease again if a signal's exception interrupts it, then raise that exception.
 
     The second run is limited to `CLEANUP_TIMEOUT` seconds. Releasing a lease twice does no harm.
@@ -398,7 +394,7 @@ class _Renewal:
                 self._lease._lose(reason, tell=True)  # noqa: SLF001
 
 
-def serve_until_lost(serve: Callable[[Lease], T], lease: Lease) -> T | None:
+def serve_until_lost[T](serve: Callable[[Lease], T], lease: Lease) -> T | None:
     """Call `serve` with the lease and return its result, or None if it has found the lease lost."""
     check_callback(serve, "serve")
     try:
@@ -469,7 +465,7 @@ class Guard(Guarded):
         self._take = take
         self._acquire = acquire
 
-    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+    def __call__[**P, T](self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the function runs, or a generator from its first value to its end.
 
         Raises `TypeError` for an `async def`, since waiting would block its event loop.
@@ -507,7 +503,7 @@ class Guard(Guarded):
         return Guard, (self._take, self._acquire)
 
 
-def _refuse_lazy_result(function: object, result: T) -> T:
+def _refuse_lazy_result[T](function: object, result: T) -> T:
     """Return the result of a guarded function, unless that is work which has not run yet."""
     if isinstance(result, Awaitable | Generator | AsyncGenerator):
         getattr(result, "close", str)()  # avoids the warning "never awaited"; `str` stands in for a missing `close`

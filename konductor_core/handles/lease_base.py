@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Final, Protocol, overload
 
 from konductor_core.errors import LeaseLost
 from konductor_core.flows.acquisition.leases import ENDED, expiry_reason
@@ -303,10 +303,7 @@ def _copy(lease_class: Callable[[Any, LeaseState], LeaseBase], driver: Any, stat
     return lease_class(driver, state)
 
 
-H = TypeVar("H", bound=LeaseBase)
-
-
-class LeasesBase(Sequence[H]):
+class LeasesBase[H: LeaseBase](Sequence[H]):
     """A lease of each object that was acquired together, sorted by name."""
 
     limit = inf

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from dataclasses import MISSING, fields
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.models.base import Model, Spec, json_name, shape_of
 from konductor_core.values.durations import to_ms
@@ -20,9 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from dataclasses import Field
 
-Record: TypeAlias = dict[str, str | int]
+type Record = dict[str, str | int]
 """Names and values, as the Redis Functions take and return them."""
-M = TypeVar("M", bound=Model)
 
 DEFAULT_KEY_TTL: Final = "defaultkeyttl"
 """The field that repeats `keyttl` if no user has written that value. Every keyed object has `keyttl` in Redis."""
@@ -142,7 +141,7 @@ def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
     return record
 
 
-def decoder(model: type[M]) -> Callable[..., M]:
+def decoder[M: Model](model: type[M]) -> Callable[..., M]:
     """Return a function that makes a model from a `Record`. Its keyword arguments take the place of stored values.
 
     The fields are sorted here, once, so that the function is fast.

@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Container, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.models.wait_conditions import StatusField, parse_condition, split_at_commas
@@ -37,7 +37,6 @@ PLACEHOLDER: Final = re.compile(r"\$\((POD_NAME|POD_UID|NODE_NAME)\)")
 
 _WORD: Final = re.compile(r"\S{1,1000}")
 _TIMEOUT_SUFFIX: Final = re.compile(r":\d\w*[smhdw]$")
-_Choice = TypeVar("_Choice", bound=str | None)
 
 Target = tuple[str, str]
 """The name of an object and its key, which is empty for none."""
@@ -190,7 +189,7 @@ class AnnotationValues(Mapping[str, str]):
         value = self._text(annotation)
         return default if value is None else _whole_number(value, f"annotation {annotation}", minimum, maximum)
 
-    def choice(self, annotation: Annotation, default: _Choice, *others: _Choice) -> _Choice:
+    def choice[Choice: str | None](self, annotation: Annotation, default: Choice, *others: Choice) -> Choice:
         """Return the value, which must be `default` or one of the `others`."""
         value = self._text(annotation)
         if value is None:

@@ -7,13 +7,15 @@ neither is `$(scheduled:%Y-%d)`, which recurs each month.
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime, timedelta
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.variables import Variables
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
 
 __all__ = ["DatedRun", "run_expression"]
 
@@ -67,7 +69,7 @@ class DatedRun(NamedTuple):
         }
         try:
             return _start_of_period(numbers) - first_shift
-        except (ValueError, OverflowError):  # such as the month 13
+        except ValueError, OverflowError:  # such as the month 13
             return None
 
 

@@ -96,7 +96,7 @@ def read_grants(annotations: Mapping[str, str], count: int) -> tuple[BoundLease,
         try:
             token = int(annotations[grant_annotation("token", index)])
             since_ms = int(annotations[grant_annotation("since", index)])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return ()
         if not (0 < token < _NUMBER_LIMIT and 0 < since_ms < _NUMBER_LIMIT):
             return ()

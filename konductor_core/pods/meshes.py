@@ -8,9 +8,11 @@ A mesh redirects a pod's connections to a proxy in the pod, and Konductor's cont
 - A CNI plugin redirects from the start of the pod. The port of Redis must then be excluded from the redirection.
 """
 
-from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
 
 
 @dataclass(frozen=True, slots=True)

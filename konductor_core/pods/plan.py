@@ -7,13 +7,15 @@ from the pod's spec, and makes the plan from the annotations that the webhook ha
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from typing import NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
-from konductor_core.models.gate import Condition
 from konductor_core.models.wait_conditions import is_in_redis
 from konductor_core.pods.meshes import mesh_positions
-from konductor_core.pods.parsed_annotations import Acquire, Arrive, AwaitedLatch, ParsedAnnotations
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from konductor_core.models.gate import Condition
+    from konductor_core.pods.parsed_annotations import Acquire, Arrive, AwaitedLatch, ParsedAnnotations
+    from konductor_core.values.shapes import Json
 
 __all__ = ["Custody", "LeaseStep", "Plan", "SchedulingGateSteps", "is_sidecar"]
 

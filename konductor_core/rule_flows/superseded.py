@@ -107,7 +107,7 @@ def _read_status(namespace: str, wait: str) -> Flow[Status | None]:
         ref = ObjectRef.parse(wait, namespace)
         ref = yield from resolve(ref.parent, ref.key)
         status: Status = yield from read_summary(ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key))
-    except (InvalidInput, NotFound):
+    except InvalidInput, NotFound:
         return None
     return status
 

@@ -124,5 +124,5 @@ def in_zone(moment: datetime, cron_job: Mapping[str, Any] | None) -> datetime | 
     try:
         zone = ZoneInfo(zone_name) if zone_name else moment.tzinfo or UTC
         return moment.astimezone(zone) if moment.tzinfo else moment.replace(tzinfo=zone)
-    except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
+    except ValueError, OverflowError, OSError, ZoneInfoNotFoundError:
         return f"the webhook does not know the time zone {quoted(zone_name)} of CronJob {cron_job_name}"

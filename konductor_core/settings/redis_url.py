@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 from urllib.parse import parse_qsl, quote, unquote, urlencode
 
 from konductor_core.errors import InvalidInput, quoted, refuse_unknown
@@ -39,7 +39,7 @@ SCHEMES: Final[dict[str, tuple[Topology, bool]]] = {
 _SAME_SCHEMES: Final = {"valkey": "redis", "valkeys": "rediss", "redis+socket": "unix", "socket": "unix"}
 """Scheme of another client → the scheme that it stands for."""
 
-_Option: TypeAlias = "str | int | float | bool"
+type _Option = str | int | float | bool
 
 
 def _truth(text: str) -> bool:
@@ -328,6 +328,6 @@ def _options(query: str, what: str, *, tls: bool) -> dict[str, _Option]:
         read, valid_values = OPTIONS[name]
         try:
             options[name] = read(text)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             raise InvalidInput(f"{what} has {name}={quoted(text)}: use {valid_values}") from None
     return options

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import time
 from datetime import timedelta
-from typing import Final, TypeAlias
+from typing import Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.duration_text import EXAMPLES, nanoseconds
@@ -48,7 +48,7 @@ __all__ = [
     "to_text",
 ]
 
-Duration: TypeAlias = str | float | timedelta
+type Duration = str | float | timedelta
 """A duration as callers write it: text like `1h30m`, seconds, or a `timedelta`."""
 
 SECOND: Final = 1_000

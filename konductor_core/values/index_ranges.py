@@ -1,7 +1,10 @@
 """Reads and writes the indexes of an Indexed Job as its status has them: `0,2-4`."""
 
 import re
-from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 __all__ = ["Ranges", "is_within", "ranges_of", "ranges_text"]
 

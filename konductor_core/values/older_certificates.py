@@ -1,6 +1,6 @@
 """Makes Konductor's TLS clients accept the certificates that kubectl and redis-cli accept.
 
-Since Python 3.13, a default TLS context has the flag `VERIFY_X509_STRICT`. That flag refuses certificates that lack
+A default TLS context has the flag `VERIFY_X509_STRICT`. That flag refuses certificates that lack
 extensions which RFC 5280 asks for, such as key identifiers or a key usage. The CAs of older EKS and MicroK8s clusters
 and the certificates of Memorystore lack them, and their users cannot replace them. So every client of Redis and of the
 Kubernetes API does without the flag. The chain, the dates and the host name are still verified.

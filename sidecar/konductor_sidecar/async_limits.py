@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sequence
 
 __all__ = ["all_in_time", "in_time"]
 
-T = TypeVar("T")
 
-
-async def in_time(seconds: float, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def in_time[T](seconds: float, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Return the result of a call. Raises what it raises, and `TimeoutError` after `seconds`."""
     async with asyncio.timeout(seconds):
         return await call()

@@ -86,7 +86,7 @@ class Deadline:
 
         try:
             boot, moment = json.loads(self._volume.read("deadlines", self._name))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return None
         return moment if boot == boot_id() and isinstance(moment, int) else None
 

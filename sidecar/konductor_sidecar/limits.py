@@ -5,7 +5,7 @@ from __future__ import annotations
 import _thread
 from functools import partial
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from konductor_core.drivers.thread_runtime.runtime import Background
 from konductor_core.values.clock import boottime
@@ -15,10 +15,8 @@ if TYPE_CHECKING:
 
 __all__ = ["all_in_time", "in_time"]
 
-T = TypeVar("T")
 
-
-def in_time(seconds: float, call: Callable[[], T]) -> T:
+def in_time[T](seconds: float, call: Callable[[], T]) -> T:
     """Return the result of a call. Raises what it raises, and `TimeoutError` after `seconds`."""
     return Background().within(boottime() + seconds, call, timeout=lambda: TimeoutError("no answer in time"))
 

@@ -182,7 +182,7 @@ class Volume:
         try:
             documents: list[dict[str, Any]] = json.loads(self.read(name) or "[]")
             return [Grant(**document) for document in documents]
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return []
 
     def show(self, grant: Grant, state: str) -> None:

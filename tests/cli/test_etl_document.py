@@ -2,10 +2,12 @@
 
 import json
 import textwrap
+from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cli.running import Cli
+if TYPE_CHECKING:
+    from tests.cli.running import Cli
 
 BARRIERS = """\
 # barriers.yaml

@@ -9,7 +9,7 @@ from __future__ import annotations
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
     from tests.support.servers import Kind
 
-Made = TypeVar("Made")
-
 
 def directory() -> Path:
     """Return a new directory with a short path: that of a unix socket has 107 bytes at most."""
@@ -33,7 +31,7 @@ def directory() -> Path:
 def made() -> Iterator[Callable[..., Any]]:
     with ExitStack() as stack:
 
-        def make(what: Callable[..., Made], kind: Kind = "redis", **options: Any) -> Made:
+        def make[Made](what: Callable[..., Made], kind: Kind = "redis", **options: Any) -> Made:
             deployment: Any = what(kind, directory(), **options)
             entered: Made = stack.enter_context(deployment)
             return entered

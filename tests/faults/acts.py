@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from time import monotonic
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import AlreadyDone, KonductorError, Unavailable
 from konductor_core.values.amounts import MODE_PERMITS
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Act", "Member"]
 
-Act: TypeAlias = "Generator[Callable[[], Any], Any, None]"
+type Act = Generator[Callable[[], Any], Any]
 
 HOLDS = {
     ("semaphore/dock", 1): 40,

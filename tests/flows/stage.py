@@ -10,7 +10,7 @@ nearly(30)                a deadline that is the least bit earlier: see `reliabl
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from konductor_core.flows.protocol.steps import Flow, Step
 
 __all__ = ["Stage", "nearly"]
-
-S = TypeVar("S")
 
 
 def nearly(seconds: float) -> object:
@@ -80,7 +78,7 @@ class Stage:
         except BaseException as error:  # noqa: BLE001 - an interruption is among what flows raise
             self.error, self.ended = error, True
 
-    def at(self, kind: type[S]) -> S:
+    def at[S](self, kind: type[S]) -> S:
         """Return the step the flow waits for, which must be of this kind."""
         assert isinstance(self._step, kind), f"the flow is at {self._step}, raised {self.error}"
         return self._step

@@ -8,18 +8,21 @@ import os
 import random
 from dataclasses import dataclass
 from functools import cache, partial
+from typing import TYPE_CHECKING
 
 from konductor_core import InvalidInput, NotFound
 from konductor_core.controller.objects.projection import project
 from konductor_core.controller.objects.recovered_state import recover, recover_keyed
 from konductor_core.flows.maintenance.restore import restore
 from konductor_core.flows.reading.snapshots import read_keys
-from konductor_core.models import Spec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.lua.bench import NAMESPACE
 from tests.lua.machine import DEEP
 from tests.lua.stored_keys import StoredKeys
+
+if TYPE_CHECKING:
+    from konductor_core.models import Spec
 
 KEYS = ("k1", "k2")
 SHORT_KEY_TTL_MS = 10_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, initialize, rule
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from tests.lua.bench import Request
     from tests.support.servers import Server
 
-Pair: TypeAlias = "tuple[Request, Wish]"
+type Pair = tuple[Request, Wish]
 SECOND = 1_000
 HOLDERS = st.sampled_from(["a", "b", "c", "d:{}", "e é"])
 AMOUNTS = st.sampled_from([1, 1, 1, 2, 3, 5])

@@ -15,12 +15,15 @@ A `ref` names an object or one of its keys, as in `semaphore/a/k1`. Quotations a
 import math
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from konductor_core.storage import keys as layout
 from konductor_core.values.guests import split_guest
-from konductor_core.values.process import Owner
 from tests.lua.bench import NAMESPACE, Request
 from tests.lua.lifecycles import SHORT_KEY_TTL_MS, Lifecycles, keys_of, parent_of
+
+if TYPE_CHECKING:
+    from konductor_core.values.process import Owner
 
 TTL_MS = 30_000
 RECREATION_LIMIT_MS = 60_000

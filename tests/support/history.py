@@ -134,5 +134,5 @@ class PatientRecorder(Recorder):
         while not self._ending.is_set():
             try:
                 self._read()
-            except (redis.RedisError, OSError):
+            except redis.RedisError, OSError:
                 self._ending.wait(0.01)

@@ -24,14 +24,14 @@ class Descriptor:
 def finalizer():
     Garbage()
 
-def failed_import():  # Python 3.11 raises a TypeError if the signal comes while it writes the ImportError's message
+def failed_import():  # the signal comes while Python writes the ImportError's message
     sys.modules["empty"] = types.ModuleType(Name("empty"))
     try:
         from empty import optional
     except ImportError:
         pass
 
-def class_creation():  # Python 3.11 wraps the exception in a RuntimeError
+def class_creation():
     class Owner:
         attribute = Descriptor()
 

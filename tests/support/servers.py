@@ -240,7 +240,7 @@ class Server:
                 return bool(client.ping())
         except redis.AuthenticationError:
             return True
-        except (redis.RedisError, OSError):
+        except redis.RedisError, OSError:
             return False
 
     def pause(self) -> None:

@@ -101,5 +101,7 @@ def _returned(owner: griffe.Class) -> Iterator[str]:
 
 def _names(annotation: object) -> Iterator[str]:
     for part in annotation.iterate(flat=True) if isinstance(annotation, griffe.Expr) else ():
-        if isinstance(part, griffe.ExprName) and part.canonical_path.startswith("konductor_core."):
+        if not isinstance(part, griffe.ExprName) or part.is_type_parameter:
+            continue
+        if part.canonical_path.startswith("konductor_core."):
             yield part.canonical_path

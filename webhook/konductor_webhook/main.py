@@ -6,7 +6,7 @@ import asyncio
 import logging
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -29,13 +29,12 @@ if TYPE_CHECKING:
 
 __all__ = ["main"]
 
-_Command = TypeVar("_Command", bound="Callable[..., Any]")
 
 TLS_PORT = 6380
 """The usual port of a Redis server with TLS."""
 
 
-def _option(name: str, variable: str, text: str, **more: Any) -> Callable[[_Command], _Command]:  # noqa: ANN401
+def _option[F: Callable[..., Any]](name: str, variable: str, text: str, **more: Any) -> Callable[[F], F]:  # noqa: ANN401
     """Return a click option that an environment variable can also set. Its help text ends with that variable's name."""
     return click.option(name, envvar=variable, show_default=True, help=f"{text} [{variable}]", **more)
 
@@ -242,7 +241,7 @@ def main() -> int:
         return end.exit_code
     except click.ClickException as error:
         return _print_error(error.format_message(), InvalidInput.exit_code)
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         return 130
     except KonductorError as error:
         return _print_error(str(error), error.exit_code)

@@ -155,7 +155,7 @@ class RunObjects:
         """Read one object; return the milliseconds until it changes by itself, or `NO_CHANGE_DUE`."""
         try:
             status: Status = self._handle(ref).status()
-        except (NotFound, Unavailable):  # keep the last known status
+        except NotFound, Unavailable:  # keep the last known status
             return NO_CHANGE_DUE
         self.statuses[ref] = status
         self._on_change(status)

@@ -14,7 +14,7 @@ import logging
 import random
 from contextlib import suppress
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Self, cast
 
 from redis.exceptions import RedisError
 from redis.exceptions import TimeoutError as RedisTimeoutError
@@ -52,7 +52,6 @@ __all__ = ["RedisStore", "keys_of"]
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 FIRST_BACKOFF: Final = 0.05
 """Seconds. The pause before a lost subscription is reopened doubles from here, up to `LONGEST_BACKOFF`."""
@@ -96,7 +95,7 @@ class RedisStore:
         """Close all connections."""
         await self.driver.close()
 
-    async def run(self, flow: Flow[T]) -> T:
+    async def run[T](self, flow: Flow[T]) -> T:
         """Run a flow and return its result. Raises what the flow raises."""
         return await self.driver.run(flow)
 
@@ -255,7 +254,7 @@ class RedisStore:
                     ref = _parsed(data[0], layout.namespace_of(message_channel))
                     if ref:
                         yield ref
-        except (RedisError, OSError):
+        except RedisError, OSError:
             self.driver.servers.lost(server)
             raise
         finally:

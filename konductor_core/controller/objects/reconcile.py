@@ -416,7 +416,7 @@ class Reconciler:
             body = await self._api.create(key, {"spec": status.spec.to_dict()}, labels)
         except ObjectMissing:
             return None  # the namespace was deleted
-        except (Conflict, Forbidden):
+        except Conflict, Forbidden:
             if await self._resources.fetch(key) is None:
                 raise
             return None

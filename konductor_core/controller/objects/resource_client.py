@@ -30,7 +30,7 @@ class ResourceClient:
         earlier = self._cache.resource(resource.key)
         try:
             body = await self._api.patch(resource.key, patch, version=resource.version, part=part)
-        except (ObjectMissing, Conflict):
+        except ObjectMissing, Conflict:
             await self.fetch(resource.key)
             return None
         patched = Resource.of(resource.kind, body)

@@ -10,7 +10,7 @@ import asyncio
 import logging
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import Unavailable
@@ -40,10 +40,7 @@ SETTLE: Final = 2.0
 """Seconds by which a requested sweep is delayed, so that one sweep serves a burst of requests."""
 
 
-T = TypeVar("T")
-
-
-async def retry(work: Callable[[], Awaitable[T]], purpose: str) -> T:
+async def retry[T](work: Callable[[], Awaitable[T]], purpose: str) -> T:
     """Call `work` until it raises no `ApiError`, and return its result. Log each new error after the text `purpose`."""
     logged_error = ""
     while True:

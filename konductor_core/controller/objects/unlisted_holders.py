@@ -225,7 +225,7 @@ class UnlistedHolderGuard:
         try:
             async with asyncio.timeout(PROBE_INTERVAL_S):
                 await self._api.get(ref)
-        except (ApiError, TimeoutError):
+        except ApiError, TimeoutError:
             return False
         return True
 

@@ -115,7 +115,7 @@ class RedisCheck:
         """Read INFO from each server, and record the number of servers, their memory and connections, and eviction."""
         try:
             loads = (await self._usage.loads()).values()
-        except (Unavailable, NoRights):
+        except Unavailable, NoRights:
             # An old count would hide a lost server. The ratios stay, because a full server may refuse this very check.
             self._metrics.redis_servers.set(0)
             return
@@ -146,7 +146,7 @@ class RedisCheck:
                 is_needed = self._has_users or trial.loss not in administration.OF_USERS
                 if is_unsupported(error) and is_needed:
                     missing.append(trial)
-            except (RedisError, OSError):
+            except RedisError, OSError:
                 return
         self._next_trials_at = now + TRIALS_INTERVAL
         text = f"Redis lacks commands, or denies them: {administration.sentence(missing)}" if missing else ""

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.controller.datastore.history import read_page
 from konductor_core.controller.observability.clock import wall_clock_ms
@@ -41,7 +41,7 @@ __all__ = ["EventRecorder", "EventWriter"]
 
 log = logging.getLogger(__name__)
 
-Severity: TypeAlias = Literal["Normal", "Warning"]
+type Severity = Literal["Normal", "Warning"]
 NORMAL: Final = "Normal"
 WARNING: Final = "Warning"
 

@@ -51,7 +51,7 @@ class ErrorReporter:
         """
         try:
             yield
-        except (Unavailable, ApiUnavailable):
+        except Unavailable, ApiUnavailable:
             raise
         except Exception as error:  # noqa: BLE001 - of any kind, since users write what is read here
             self._metrics.namespace_failures.labels(namespace).inc()

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.watches.event_handlers import notify
@@ -195,11 +195,7 @@ class Namespace:
         )
 
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
-
-
-class Table(Generic[K, V]):
+class Table[K: Hashable, V]:
     """A dictionary of cached objects that calls event handlers when an entry changes."""
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ import logging
 import random
 from collections import defaultdict
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import GONE, ApiError, Scope
@@ -38,10 +38,8 @@ NAMESPACES: Final = 10
 That watch stays until half as many are left, because each change between the two ways lists all objects again.
 """
 
-T = TypeVar("T")
 
-
-def read_or_skip(kind: str, body: Mapping[str, Any], make: Callable[[Mapping[str, Any]], T]) -> T | None:
+def read_or_skip[T](kind: str, body: Mapping[str, Any], make: Callable[[Mapping[str, Any]], T]) -> T | None:
     """Return `make(body)`. If that raises, log it and return None, so that one bad object does not hide the others."""
     try:
         return make(body)

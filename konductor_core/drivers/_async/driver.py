@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import MovedError, RedisError
 
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 
 __all__ = ["AsyncDriver"]
 
-T = TypeVar("T")
 MAX_REDIRECTIONS: Final = 8
 """The number of MOVED replies that one call follows without a pause."""
 UNDO_SHARE: Final = 0.2
@@ -83,12 +82,12 @@ class AsyncDriver:
         """The servers, with the connections of this process or event loop."""
         return self._local.get()
 
-    async def run(self, flow: Flow[T], *, notify: Notify | None = None, stop: AsyncFlag | None = None) -> T:
+    async def run[T](self, flow: Flow[T], *, notify: Notify | None = None, stop: AsyncFlag | None = None) -> T:
         """Run a flow to its end and return its result. `notify` gets its progress, and `stop` ends its sleeps."""
         result: T = await self.run_into(flow, _unchanged, notify, stop)
         return result
 
-    async def run_into(
+    async def run_into[T](
         self, flow: Flow[Any], convert: Callable[[Any], T], notify: Notify | None, stop: AsyncFlag | None = None
     ) -> T:
         """Run a flow, and return `convert(result)`. After any exception, even of `convert`, perform its `Undo`s."""
@@ -108,7 +107,7 @@ class AsyncDriver:
             await self._abort(cleanup, error)
             raise
 
-    async def _drive(self, flow: Flow[T], cleanup: _Cleanup, notify: Notify | None, stop: AsyncFlag | None) -> T:
+    async def _drive[T](self, flow: Flow[T], cleanup: _Cleanup, notify: Notify | None, stop: AsyncFlag | None) -> T:
         """Perform the steps of a flow, and return its result.
 
         Only Konductor's own errors are thrown into the flow, so it cannot swallow an exception of the user's program.
@@ -229,7 +228,7 @@ class AsyncDriver:
         await self._local.close()
 
 
-def _unchanged(result: T) -> T:
+def _unchanged[T](result: T) -> T:
     return result
 
 

@@ -18,7 +18,7 @@ from collections import OrderedDict, deque
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
 import redis
@@ -45,7 +45,6 @@ if TYPE_CHECKING:
 
 __all__ = ["AsyncMailbox", "AsyncWaitMultiplexer"]
 
-T = TypeVar("T")
 
 OWN_CONNECTIONS: Final = 16
 """The number of waits at one server that get a connection each. That is the fastest way to a grant."""
@@ -427,6 +426,6 @@ class _NamespaceListener:
                 await connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
 
 
-def _take(queue: deque[T], max_count: int) -> list[T]:
+def _take[T](queue: deque[T], max_count: int) -> list[T]:
     """Remove and return the first items of a queue, from which no other thread takes any."""
     return [queue.popleft() for _ in range(min(max_count, len(queue)))]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from redis.exceptions import MovedError, RedisError, ResponseError
 
@@ -134,7 +134,7 @@ class AsyncCluster:
         raise last_error
 
 
-AsyncServers: TypeAlias = AsyncSingle | AsyncCluster
+type AsyncServers = AsyncSingle | AsyncCluster
 
 
 def servers_of(deployment: Deployment) -> AsyncServers:

@@ -19,7 +19,7 @@ from collections import OrderedDict, deque
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
 import redis
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Mailbox", "WaitMultiplexer"]
 
-T = TypeVar("T")
 
 OWN_CONNECTIONS: Final = 16
 """The number of waits at one server that get a connection each. That is the fastest way to a grant."""
@@ -428,6 +427,6 @@ class _NamespaceListener:
                 connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
 
 
-def _take(queue: deque[T], max_count: int) -> list[T]:
+def _take[T](queue: deque[T], max_count: int) -> list[T]:
     """Remove and return the first items of a queue, from which no other thread takes any."""
     return [queue.popleft() for _ in range(min(max_count, len(queue)))]

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from redis.exceptions import MovedError, RedisError, ResponseError
 
@@ -135,7 +135,7 @@ class Cluster:
         raise last_error
 
 
-Servers: TypeAlias = Single | Cluster
+type Servers = Single | Cluster
 
 
 def servers_of(deployment: Deployment) -> Servers:

@@ -9,7 +9,7 @@ from asyncio import sleep
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext, suppress
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.drivers.failures import no_answer
 from konductor_core.values.clock import boottime
@@ -30,8 +30,7 @@ __all__ = [
     "sleep",
 ]
 
-T = TypeVar("T")
-Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+type Work[T] = Callable[[], Coroutine[Any, Any, T]]
 CALLS_AT_ONCE: Final = 16
 """The limit of concurrent calls to one server."""
 _CLEANUPS: Final[set[asyncio.Task[Any]]] = set()
@@ -80,7 +79,7 @@ def check_callback(function: object, name: str) -> None:
     """Do nothing. Unlike threads, asyncio accepts any callback, and awaits what an `async def` returns."""
 
 
-async def call_back(function: Callable[[T], object], argument: T) -> None:
+async def call_back[T](function: Callable[[T], object], argument: T) -> None:
     """Call a callback of the user's program, and await its result if that is awaitable."""
     if inspect.isawaitable(result := function(argument)):
         await result
@@ -107,14 +106,14 @@ class AsyncBackground:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[Any]] = set()
 
-    def spawn(self, work: Work[T]) -> asyncio.Task[T]:
+    def spawn[T](self, work: Work[T]) -> asyncio.Task[T]:
         """Run `work` in a task."""
         task = asyncio.create_task(work())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
 
-    async def within(self, until: float, work: Work[T], late: Callable[[T], object] | None = None) -> T:
+    async def within[T](self, until: float, work: Work[T], late: Callable[[T], object] | None = None) -> T:
         """Return the result of `work`, or raise its error. Raises redis-py's `TimeoutError` at `until`.
 
         After a timeout the work goes on, and `late` gets its result: a slow connection still serves the next call.
@@ -149,7 +148,7 @@ class AsyncBackground:
         await sleep(0)
 
 
-class AsyncLocal(Generic[T]):
+class AsyncLocal[T]:
     """A value that each event loop creates for itself. It is closed at the latest when the loop ends."""
 
     def __init__(self, create: Callable[[], T], close: Callable[[T], Awaitable[object]]) -> None:
@@ -184,7 +183,7 @@ class AsyncLocal(Generic[T]):
         await finish(close, needs_connections=False)
 
 
-async def _closing(close: Callable[[T], Awaitable[object]], value: T) -> AsyncGenerator[None]:
+async def _closing[T](close: Callable[[T], Awaitable[object]], value: T) -> AsyncGenerator[None]:
     """Close a value when the event loop shuts down its generators, which `asyncio.run` does last."""
     try:
         yield

@@ -10,7 +10,7 @@ import atexit
 from collections import deque
 from collections.abc import Callable
 from math import inf
-from typing import Final, TypeAlias
+from typing import Final
 
 from konductor_core.drivers.thread_runtime.runtime import Flag, scheduler
 from konductor_core.values.clock import boottime
@@ -20,7 +20,7 @@ __all__ = ["poll"]
 POLL_INTERVAL: Final = 0.25
 """Seconds."""
 
-Check: TypeAlias = Callable[[], float | None]
+type Check = Callable[[], float | None]
 """Returns the moment of the boot clock by which it must be called again, or None if it is done. It must not block."""
 
 

@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 from math import inf
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.drivers.failures import no_answer
 from konductor_core.drivers.thread_runtime.forks import prepare_for_forks
@@ -38,7 +38,6 @@ __all__ = [
     "spawn",
 ]
 
-T = TypeVar("T")
 CALLS_AT_ONCE: Final = 32
 """The limit of concurrent calls to one server. Usual thread pools stay within it."""
 
@@ -70,7 +69,7 @@ def check_callback(function: object, name: str) -> None:
         raise TypeError(f"{name} is async: use a plain function, or an AsyncKonductor")
 
 
-def call_back(function: Callable[[T], object], argument: T) -> None:
+def call_back[T](function: Callable[[T], object], argument: T) -> None:
     """Call a callback of the program."""
     function(argument)
 
@@ -111,7 +110,7 @@ class Background:
         """Run `work` in a thread. Return False if none can start."""
         return spawn(work)
 
-    def within(
+    def within[T](
         self,
         until: float,
         work: Callable[[], T],
@@ -161,7 +160,7 @@ class Background:
         """Return at once. Only asyncio waits for its background work."""
 
 
-class Local(Generic[T]):
+class Local[T]:
     """A value that each process creates for itself."""
 
     def __init__(self, create: Callable[[], T], close: Callable[[T], object]) -> None:

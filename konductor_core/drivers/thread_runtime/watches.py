@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary
 
 from konductor_core.drivers.thread_runtime.poller import POLL_INTERVAL, poll
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Watch"]
 
-T = TypeVar("T")
 
 MAX_WORKERS: Final = 8
 """The most worker threads of one client. Beyond the first, they start only while calls are late."""
@@ -58,7 +57,7 @@ _WORKERS: Final[WeakKeyDictionary[object, _Workers]] = WeakKeyDictionary()
 """The workers for each driver's `servers`. A forked child makes new `servers`, and so gets new workers."""
 
 
-class Watch(Generic[T]):
+class Watch[T]:
     """Runs a flow until `stop` is set. If the flow ends before that, `done` gets its result."""
 
     def __init__(self, driver: Any, flow: Flow[T], done: Callable[[T], object], stop: Flag) -> None:  # noqa: ANN401 - the driver is a layer above

@@ -5,7 +5,7 @@ from __future__ import annotations
 import weakref
 from collections import deque
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import redis
 
@@ -68,10 +68,7 @@ class Pooled:
         raise NotImplementedError
 
 
-C = TypeVar("C", bound=Pooled)
-
-
-class PoolState(Generic[C]):
+class PoolState[C: Pooled]:
     """The connections to one server. `target` is that server, or the Sentinels that name it.
 
     The pool refers weakly to borrowed connections. If an exception keeps a borrower from returning one, garbage
@@ -222,7 +219,7 @@ class PoolState(Generic[C]):
             raise redis.ConnectionError("Too many connections")
 
 
-class Borrowed(Generic[C]):
+class Borrowed[C: Pooled]:
     """A connection that a wait has borrowed, with the identity of the master that it leads to."""
 
     def __init__(self, pool: PoolState[C], connection: C) -> None:

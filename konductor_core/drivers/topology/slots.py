@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import redis
 from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
@@ -26,8 +26,6 @@ UNKNOWN_HOST: Final = ("", "?", None)
 NOT_SERVED: Final = "CLUSTERDOWN Hash slot not served"
 """The error of servers and clients for a slot without a master."""
 
-S = TypeVar("S")
-
 
 def slot_row(rows: list[Any], key: str) -> list[Any] | None:
     """Return the row of CLUSTER SLOTS that has a key: first slot, last slot, master, and the working replicas."""
@@ -35,7 +33,7 @@ def slot_row(rows: list[Any], key: str) -> list[Any] | None:
     return next((row for row in rows if int(row[0]) <= slot <= int(row[1])), None)
 
 
-class SlotMap(Generic[S]):
+class SlotMap[S]:
     """The masters of a cluster and their slots.
 
     `seeds` are the addresses in the URL. `make` returns the server object for an address, and `remap` translates the

@@ -24,7 +24,7 @@ the *outlook* `pending` if its object may yet meet it, and `absent` or `failed` 
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
@@ -81,7 +81,7 @@ _ROOT_TYPE_BY_POD_PROBLEM: Final[Mapping[PodProblem, RootType]] = {
 """The type of root for each problem of an awaited pod, while the pod's Job or workload has not failed."""
 
 
-Evidence: TypeAlias = (
+type Evidence = (
     "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Vanished | Held | Closed | Unmet"
     " | FailedJob | CrashingPod | str"
 )

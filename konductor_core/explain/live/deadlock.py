@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.explain.live.caps import lets_pass
 from konductor_core.explain.live.participants import Absent
@@ -61,7 +61,6 @@ PENDING_STATES: Final = {"Ready", "Available", "Unlocked", "Done", "Open"}
 """States of a gate's condition that a deadlock can prevent. The others may be reached at any time."""
 
 
-T = TypeVar("T")
 How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
 """What a blocker does: it `holds` the lock, is `ahead` in the queue, is `missing` at the barrier, is a `member` of the
 wait group, is a Job that lacks the `quota` for its pods, or is a hold that lacks `room`."""
@@ -394,7 +393,7 @@ class Reduction:
         return tuple(steps[waiter] for waiter in cycle_from(actor, blocker_of))
 
 
-def cycle_from(node: T | None, successor: Callable[[T, dict[T, int]], T | None]) -> list[T]:
+def cycle_from[T](node: T | None, successor: Callable[[T, dict[T, int]], T | None]) -> list[T]:
     """Walk from a node until one repeats, and return that cycle; nothing if the walk ends at None.
 
     `successor` gets a node, and the position of each node on the path so far.

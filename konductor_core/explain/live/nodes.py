@@ -6,7 +6,7 @@ or a `FailedJob` that no object reports. A *guest* namespace uses the locks of a
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.crashing_pods import CrashingPod
@@ -72,4 +72,4 @@ class Root(NamedTuple):
     """What tells the roots of one type apart, such as the name of a Job, a pod or an object."""
 
 
-Node: TypeAlias = "Wait | Closed | FailedWork | FailedJob | Held | Obstacle | CrashingPod | Root"
+type Node = Wait | Closed | FailedWork | FailedJob | Held | Obstacle | CrashingPod | Root

@@ -13,7 +13,7 @@ of the independent copies of a keyed object. A *bar* is an activity as the timel
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.explain.live.statuses import failures, is_superseded
 from konductor_core.models.semaphore import SemaphoreStatus
@@ -54,7 +54,7 @@ SPECIFIES: Final = frozenset({"created", "updated", "replaced"})
 
 _LATCHES: Final = frozenset(kind for kind in Kind if kind.opens)
 
-Doing: TypeAlias = Literal["waited", "held", "arrived", "started", "failed", "worked"]
+type Doing = Literal["waited", "held", "arrived", "started", "failed", "worked"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ def read_vacancy(now_ms: int) -> Flow[str]:
         live_leases = yield Command(("ZCOUNT", _leader_lease(check_namespace(namespace)), now_ms, "+inf"))
         if not live_leases:
             return str(namespace)
-    except (InvalidInput, Unreadable):  # no controller has written that
+    except InvalidInput, Unreadable:  # no controller has written that
         pass
     except Unavailable as error:
         if error.is_transient or not error.answered:

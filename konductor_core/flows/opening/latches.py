@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
 from konductor_core.flows.protocol.named_fields import to_words
@@ -65,7 +65,6 @@ PROGRESS_INTERVAL: Final = 1.05
 Redis holds progress back for a second after each such message. That waiter's call makes it send what it held back.
 """
 
-Result = TypeVar("Result")
 
 NO_POD: Final = "-"
 """Stands for the pod in the name of a waiter that runs in none."""
@@ -151,7 +150,7 @@ class Message(NamedTuple):
         return cls(message_type, LatchState(epoch, cycle, count, target, note), waiter)
 
 
-class LatchWait(ABC, Generic[Result]):
+class LatchWait[Result](ABC):
     """One wait until a latch opens. Each kind of latch has a subclass.
 
     With a `cycle` of 0, the Redis Function chooses the cycle to wait for. With an `epoch`, a reset or a deletion ends

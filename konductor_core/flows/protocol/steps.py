@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Generator
 from enum import IntEnum
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 
 __all__ = [
     "BEHIND_SENTINELS",
@@ -51,7 +51,7 @@ KEPT: Final = "\x00kept"
 HEARTBEAT_DUE: Final = "\x00heartbeat"
 """The result of `Block` when the waiter must send a heartbeat by itself again."""
 
-Words: TypeAlias = tuple[str | int, ...]
+type Words = tuple[str | int, ...]
 """A command with its arguments."""
 
 
@@ -66,7 +66,7 @@ class Progress:
         self.what = what
 
 
-Notify: TypeAlias = Callable[[Progress], object]
+type Notify = Callable[[Progress], object]
 """Called with the progress of a wait."""
 
 
@@ -319,7 +319,6 @@ class Warn:
         self.text = text
 
 
-Step: TypeAlias = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Sleep | Clock | Report | Warn
+type Step = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Sleep | Clock | Report | Warn
 
-T = TypeVar("T")
-Flow: TypeAlias = Generator[Step, Any, T]
+type Flow[T] = Generator[Step, Any, T]

@@ -7,7 +7,7 @@ error names both causes. It advises no deletion: deleting a sound lock would giv
 from __future__ import annotations
 
 from functools import wraps
-from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Concatenate, Final
 
 from konductor_core.errors import KonductorError, Unreadable, quoted
 from konductor_core.flows.protocol.steps import Answer
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
 __all__ = ["MISREAD", "may_be_bug", "reads", "refuse_misread"]
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 MISREAD: Final = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
 """The exceptions that a flow raises when a value in Redis has another form than Konductor gives it."""
@@ -35,7 +33,7 @@ def refuse_misread(error: BaseException, result: object) -> None:
         raise _unreadable("the object", error) from error
 
 
-def reads(
+def reads[**P, T](
     flow: Callable[Concatenate[ObjectKeys, P], Flow[T]],
 ) -> Callable[Concatenate[ObjectKeys, P], Flow[T]]:
     """Decorate a flow that reads an object, so that it raises `Unreadable` if it fails on a reply."""

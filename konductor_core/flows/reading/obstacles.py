@@ -201,7 +201,7 @@ def parse(stored: str) -> tuple[Obstacle, ...]:
             )
             for who, text, pending_arrivals, others in json.loads(stored)[:MOST]
         )
-    except (KeyError, RecursionError, TypeError, ValueError):
+    except KeyError, RecursionError, TypeError, ValueError:
         return ()
 
 

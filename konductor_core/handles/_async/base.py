@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from math import inf
-from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, KeyNeeded, Unavailable
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 
 __all__ = ["AsyncHandle"]
 
-T = TypeVar("T")
 
 KEYS_MAX: Final = 1_000
 """The most keys of a keyed object that `keys` returns, and the most waiters that it lists for each."""
@@ -95,7 +94,7 @@ class AsyncHandle:
             self._found = await self._driver.run(flows.objects.find(self._keys, seconds))
         return self._found or self._keys
 
-    async def _use(self, call: Callable[[ObjectKeys], Awaitable[T]], wait_ms: int | None = 0) -> T:
+    async def _use[T](self, call: Callable[[ObjectKeys], Awaitable[T]], wait_ms: int | None = 0) -> T:
         """Return `call(keys)` with this object's Redis keys, or those of the client's run if the object is keyed.
 
         `wait_ms` is how long `call` may wait, None for no limit. Unless it is 0, an outage during the lookup raises
@@ -116,7 +115,7 @@ class AsyncHandle:
                     raise
                 # The keyed object was created, or Redis has come back, since the lookup. Look up the keys again.
 
-    async def _run(
+    async def _run[T](
         self, flow: Callable[[ObjectKeys], Flow[T]], on_progress: Notify | None = None, wait_ms: int | None = 0
     ) -> T:
         """Run the flow that `flow` makes of the object's Redis keys. See `_use` for `wait_ms`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, Never, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Never, Self, cast
 
 from konductor_core import flows
 from konductor_core.drivers._async.driver import AsyncDriver
@@ -40,8 +40,6 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import Kind
 
 __all__ = ["AsyncKonductor"]
-
-H = TypeVar("H", bound="AsyncHandle")
 
 
 class AsyncKonductor:
@@ -123,7 +121,7 @@ class AsyncKonductor:
         other._caller = self._caller._replace(client="", sharing=None)._replace(**terms)  # noqa: SLF001 - our own
         return other
 
-    def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
+    def _handle[H: AsyncHandle](self, handle: type[H], name: str, key: str | int | None) -> H:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))
 
     def _keys(self, kind: Kind, name: str, key: str | int | None) -> ObjectKeys:

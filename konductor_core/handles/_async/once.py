@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from konductor_core import flows
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, NotHolder, Unavailable
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from konductor_core.values.durations import Duration
 
 __all__ = ["AsyncOnce", "AsyncRun"]
-
-T = TypeVar("T")
 
 
 class AsyncRun(AsyncLease):
@@ -114,7 +112,7 @@ class AsyncOnce(AsyncLockHandle):
         )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 
-    async def run(
+    async def run[T](
         self,
         function: Callable[[], Awaitable[T]],
         ttl: Duration | None = None,
@@ -165,7 +163,7 @@ class AsyncOnce(AsyncLockHandle):
         text = check_text(reason, "reason")
         try:
             await self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
-        except (LeaseLost, NotHolder):
+        except LeaseLost, NotHolder:
             # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
             own_lease = self._own_lease(holder, token)
             if own_lease is None or not own_lease._retry or not own_lease._released:  # noqa: SLF001 - our own

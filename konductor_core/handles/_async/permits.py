@@ -314,7 +314,7 @@ class AsyncPermitHandle(AsyncHandle):
                     shares.end_in_doubt(own.token)
                 own._retry_release(error, covered_leases)  # noqa: SLF001 - our own
             raise
-        except (KonductorError, GeneratorExit):
+        except KonductorError, GeneratorExit:
             own._give_up()  # noqa: SLF001 - without renewals, the TTL frees the permits
             raise
         except BaseException:  # a cancellation, or a signal's exception

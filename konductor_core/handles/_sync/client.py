@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, Never, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Never, Self, cast
 
 from konductor_core import flows
 from konductor_core.drivers._sync.driver import Driver
@@ -41,8 +41,6 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import Kind
 
 __all__ = ["Konductor"]
-
-H = TypeVar("H", bound="Handle")
 
 
 class Konductor:
@@ -124,7 +122,7 @@ class Konductor:
         other._caller = self._caller._replace(client="", sharing=None)._replace(**terms)  # noqa: SLF001 - our own
         return other
 
-    def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
+    def _handle[H: Handle](self, handle: type[H], name: str, key: str | int | None) -> H:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))
 
     def _keys(self, kind: Kind, name: str, key: str | int | None) -> ObjectKeys:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Literal, TypeAlias, cast
+from typing import TYPE_CHECKING, Literal, cast
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, WaitTimeout
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Barrier", "Gate", "WaitGroup"]
 
-Conditional: TypeAlias = "Condition | str | Mapping[str, object]"
+type Conditional = Condition | str | Mapping[str, object]
 """A condition as `job/migrate=Complete`, or as the mapping of a manifest."""
 
 

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core import models
 from konductor_core.errors import InvalidInput
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 
 __all__ = ["LockHandle", "Mutex", "NamedLease", "RWMutex"]
 
-T = TypeVar("T")
 
 LEADER_STOP_FRACTION: Final = 0.25
 """The fraction of the TTL that a leader has left to stop in when its lease cannot be renewed."""
@@ -195,7 +194,7 @@ class NamedLease(LockHandle, GuardedHandle):
         """
         return self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority)
 
-    def lead(
+    def lead[T](
         self,
         serve: Callable[[Lease], T],
         ttl: Duration | None = None,

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from konductor_core import flows
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, NotHolder, Unavailable
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from konductor_core.values.durations import Duration
 
 __all__ = ["Once", "Run"]
-
-T = TypeVar("T")
 
 
 class Run(Lease):
@@ -113,7 +111,7 @@ class Once(LockHandle):
         )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 
-    def run(
+    def run[T](
         self,
         function: Callable[[], T],
         ttl: Duration | None = None,
@@ -162,7 +160,7 @@ class Once(LockHandle):
         text = check_text(reason, "reason")
         try:
             self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
-        except (LeaseLost, NotHolder):
+        except LeaseLost, NotHolder:
             # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
             own_lease = self._own_lease(holder, token)
             if own_lease is None or not own_lease._retry or not own_lease._released:  # noqa: SLF001 - our own

@@ -444,7 +444,7 @@ def _called(words: tuple[str, ...], namespace: str) -> tuple[PodStep, ...]:
         return ()
     try:
         steps = [step for step in steps_of(words, namespace) if step.verb in {"wait", "arrive"}]
-    except (RecursionError, ValueError):  # an odd command of a user must not end the controller's watch of pods
+    except RecursionError, ValueError:  # an odd command of a user must not end the controller's watch of pods
         return ()
     return tuple(step for step in steps if step.ref.namespace == namespace and _has_certain_key(step))
 

@@ -60,7 +60,7 @@ class Tombstone(NamedTuple):
         try:
             fields = _stored_fields(data)
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
-        except (AttributeError, LookupError, TypeError, ValueError):
+        except AttributeError, LookupError, TypeError, ValueError:
             deleted = None
         return cls(config_map.ref("ConfigMap"), config_map.uid, deleted, weight_of(data))
 

@@ -5,13 +5,16 @@ two functions. A crash before the pod's first readiness starts the timeout. A co
 deletion, because it may be in the middle of a migration.
 """
 
-from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from konductor_core.pods.plan import is_sidecar
 from konductor_core.rules.arrivals.attempts import Exit
 from konductor_core.values.kube_objects import KubePod, is_own_container, moment_ms
 from konductor_core.values.origins import Crash
 from konductor_core.values.shapes import mapping
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 __all__ = ["crash_before_readiness", "restarted_crash", "working_containers"]
 

@@ -7,18 +7,20 @@ A *lease* is a granted lock or permit. Konductor's init container `ACQUIRER` tak
 releases them early, before the app starts.
 """
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.pods.annotations import ACQUIRER, RELEASER, SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import RELEASED
-from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan, is_sidecar
 from konductor_core.rules.arrivals.attempts import Attempt, exit_of, is_expiring, main_phase
 from konductor_core.rules.lifecycle.crashes import restarted_crash
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
-from konductor_core.values.origins import Origin
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from konductor_core.pods.parsed_annotations import ParsedAnnotations
+    from konductor_core.values.origins import Origin
+    from konductor_core.values.shapes import Json
 
 __all__ = ["LeaseUse", "lease_use", "with_progress"]
 

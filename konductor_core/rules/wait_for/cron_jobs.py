@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
 from functools import lru_cache
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import Annotation
@@ -17,9 +17,11 @@ from konductor_core.pods.dated_runs import DatedRun
 from konductor_core.rules.schedules import in_zone, is_by_hand, scheduled_time
 from konductor_core.rules.wait_for.dependents import Dependent, Template
 from konductor_core.values.cron import Schedule
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
 
 __all__ = ["KEPT_CRON_JOB_RUNS", "WaitingCronJob"]
 

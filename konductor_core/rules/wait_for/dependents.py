@@ -9,14 +9,12 @@ installation. It counts only if the Job and the dependent had the same run (`kon
 if a pod was already waiting when the Job ended.
 """
 
-from collections.abc import Iterable
-from typing import NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.selections import ANY_JOB, KnownJob
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.errors import InvalidInput
-from konductor_core.models import Condition
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
@@ -27,7 +25,12 @@ from konductor_core.rules.wait_for.records import dependent_id_of, record_key, r
 from konductor_core.rules.wait_for.revisions import Revision, template_of
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.models import Condition
+    from konductor_core.values.shapes import Json
 
 __all__ = ["Dependent", "JobListing", "Template", "has_ended_since"]
 

@@ -6,9 +6,8 @@ A Job's *run* is its pods' annotation `konductor.io/run`. Jobs that repeat each 
 of an *attempt group*. A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it.
 """
 
-from collections.abc import Iterable
 from dataclasses import replace
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob
@@ -28,6 +27,9 @@ from konductor_core.rules.wait_for.awaited_objects import awaited_state, templat
 from konductor_core.values.durations import SECOND
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import Json, mapping
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 __all__ = ["CronJobMetadata", "SeenJob", "version_number"]
 

@@ -14,16 +14,19 @@ no I/O.
 
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import moment_ms
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable
+
+    from konductor_core.values.shapes import Json
 
 __all__ = ["KEPT_OF_CRON_JOB", "JobOutcome", "Proof", "certainty", "needed_outcomes"]
 

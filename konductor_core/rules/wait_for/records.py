@@ -14,14 +14,11 @@ A *run* is the annotation `konductor.io/run`, such as an app's version.
 """
 
 import json
-from collections.abc import Collection, Iterable
 from hashlib import sha256
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from konductor_core.conditions.evaluate import reference_of
-from konductor_core.conditions.selections import KnownJob
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.models import Condition
 from konductor_core.models.wait_record import HOME_ANNOTATION, KIND, WORKLOAD_LABEL
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof
@@ -29,7 +26,13 @@ from konductor_core.rules.wait_for.revisions import OF_WORKLOADS, Revision, Revi
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, moment_ms
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from konductor_core.conditions.selections import KnownJob
+    from konductor_core.models import Condition
+    from konductor_core.values.shapes import Json
 
 __all__ = ["WaitRecord", "dependent_id_of", "family_of", "outcome_key", "record_key", "record_spec", "spelling"]
 

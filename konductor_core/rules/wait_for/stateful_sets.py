@@ -4,11 +4,13 @@ Kubernetes does not update a StatefulSet's pod that is not ready. If `db-0` wait
 therefore block the corrected release.
 """
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.rules.wait_for.revisions import RevisionRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json, mapping
+
+if TYPE_CHECKING:
+    from konductor_core.rules.wait_for.revisions import RevisionRef
 
 __all__ = ["Outdated", "judge_outdated"]
 

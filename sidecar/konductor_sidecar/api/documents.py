@@ -34,7 +34,7 @@ class Body:
             raise InvalidInput(f"the body is not JSON from line {error.lineno}, column {error.colno} on") from None
         except UnicodeError:
             raise InvalidInput("the body is not JSON: send it as UTF-8") from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise InvalidInput(
                 "the body is not JSON that a request takes: it is nested too deeply, or has a huge number"
             ) from None

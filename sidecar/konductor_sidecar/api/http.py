@@ -198,7 +198,7 @@ class HttpServer:
         try:
             await self._serve(reader, writer)
             await _close(reader, writer)
-        except (ConnectionError, TimeoutError):
+        except ConnectionError, TimeoutError:
             pass  # the client has disconnected, or does not take its reply
         except asyncio.CancelledError:
             pass  # the keeper ends; asyncio would log it as an error of this connection

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_sidecar._async.pod_leases import AsyncHeldLease, AsyncPodLeases
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from konductor_core.values.durations import Duration
 
 __all__ = ["ApiPodLeases"]
-
-T = TypeVar("T")
 
 
 class ApiPodLeases(AsyncPodLeases):
@@ -139,7 +137,7 @@ class ApiPodLeases(AsyncPodLeases):
             (entry for entry in self.held if (entry.grant.object, entry.grant.holder) == (target, holder)), None
         )
 
-    async def finish(self, held: AsyncHeldLease, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
+    async def finish[T](self, held: AsyncHeldLease, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
         """Complete or fail the run of a once by calling `end`, and forget its lease.
 
         Raises the errors of `end`. After an error the lease is no longer renewed, and the call can be repeated until

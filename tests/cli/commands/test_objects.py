@@ -5,14 +5,17 @@ import json
 import re
 import signal
 from types import SimpleNamespace
+from typing import TYPE_CHECKING
 
 import pytest
 import yaml
 
 from koncli.verbs import watch
 from konductor_core.values.identity import Kind
-from tests.cli.running import Cli
 from tests.support.history import stream_of
+
+if TYPE_CHECKING:
+    from tests.cli.running import Cli
 
 OBJECTS = """\
 apiVersion: konductor.io/v1

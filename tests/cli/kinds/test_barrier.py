@@ -1,8 +1,11 @@
 """`koncli barrier`: its verbs, what they print, how they end."""
 
+from typing import TYPE_CHECKING
+
 import pytest
 
-from tests.cli.running import Cli
+if TYPE_CHECKING:
+    from tests.cli.running import Cli
 
 
 @pytest.fixture

@@ -1,11 +1,14 @@
 """`koncli once`: its verbs, what they print, how they end."""
 
 import signal
+from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cli.running import Cli
 from tests.support.servers import until
+
+if TYPE_CHECKING:
+    from tests.cli.running import Cli
 
 
 @pytest.fixture

@@ -1,12 +1,16 @@
 """`koncli semaphore`: its verbs, what they print, how they end."""
 
+from typing import TYPE_CHECKING
+
 import pytest
 
 from konductor_core.flows.acquisition import permits
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
-from tests.cli.running import Cli
+
+if TYPE_CHECKING:
+    from tests.cli.running import Cli
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ def reaches(url, namespace="warehouse"):
     with redis.Redis.from_url(url) as client:
         try:
             client.smembers(f"konductor:{{{namespace}}}:index")
-        except (redis.ResponseError, redis.ConnectionError):
+        except redis.ResponseError, redis.ConnectionError:
             return False
     return True
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import ENABLED_LABEL, RUN_DIRECTORY, TRUE, Annotation
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ConnectSetting", "connected_containers", "is_enabled", "namespace_may_decide"]
 
-ConnectSetting: TypeAlias = Literal["auto", "all", "detected"]
+type ConnectSetting = Literal["auto", "all", "detected"]
 """The chart value `webhook.connect`. `auto` means `all` in enabled namespaces, and `detected` in the others."""
 
 _KONDUCTOR_WORD: Final = re.compile(f"kon(?:cli|ductor(?<!{re.escape(RUN_DIRECTORY)}))")

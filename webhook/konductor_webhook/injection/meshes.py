@@ -4,11 +4,15 @@ A mesh redirects the pod's connections to its proxy. Unless that proxy is a nati
 Konductor's containers need Redis. The remedy is to exclude the ports of Redis from the redirection.
 """
 
-from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from konductor_core.pods.meshes import MESHES
 from konductor_core.values.shapes import Json, mapping, named
-from konductor_webhook.injection.containers import Defaults
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_webhook.injection.containers import Defaults
 
 
 def mesh_warnings(metadata: Json, spec: Json, defaults: Defaults) -> Iterator[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from konductor_core.certificates.secret import TRIES
 from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, Scope, in_cluster, rules
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
 __all__ = ["READ_RULES", "RULES", "ApiError", "Cluster", "in_cluster"]
 
-T = TypeVar("T")
 
 REVIEW_TIMEOUT: Final = 2.0
 """Seconds for a call that a review waits for."""
@@ -72,7 +71,7 @@ class Cluster:
         """Return a CronJob, or None if it does not exist."""
         return await self.api.get(ObjectRef("CronJob", namespace, name), within=REVIEW_TIMEOUT)
 
-    async def cron_jobs(self, namespace: str, reduce: Callable[[Mapping[str, Any]], T]) -> Sequence[T]:
+    async def cron_jobs[T](self, namespace: str, reduce: Callable[[Mapping[str, Any]], T]) -> Sequence[T]:
         """Return `reduce(cron_job)` for each CronJob of a namespace, or of all namespaces if it is empty."""
         reduced, _ = await self.api.snapshot(Scope("CronJob", namespace), reduce)
         return reduced

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import product
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
@@ -62,7 +62,7 @@ _ENABLED: Final = {"labels": {ENABLED_LABEL: "true"}}
 """The metadata of a namespace in which all pods get the connection to Redis."""
 
 
-Namespaces: TypeAlias = "Callable[[str], Awaitable[dict[str, Any] | None]]"
+type Namespaces = Callable[[str], Awaitable[dict[str, Any] | None]]
 """A function that returns the Namespace with a name, or None if it does not exist."""
 
 

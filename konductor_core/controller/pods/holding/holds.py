@@ -162,7 +162,7 @@ class HoldManager:
             try:
                 verdict = await self._judge(hold, is_api_up=is_api_up)
                 await self._store.run(holds.conclude(hold, verdict))
-            except (ApiError, ApiUnavailable, TimeoutError):
+            except ApiError, ApiUnavailable, TimeoutError:
                 is_api_up = False  # a timeout for each further hold would delay the next renewals
                 hold.pause = min(hold.pause, RETRY_DELAY_S)
             except Unavailable:

@@ -7,14 +7,17 @@ Every replica writes the annotation, because that needs no Redis and is safe to 
 """
 
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
-from konductor_core.controller.observability.events import EventRecorder
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.grants import RELEASED
 from konductor_core.pods.parsed_annotations import WHEN_READY
-from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["ReadinessRecorder"]
 

@@ -1,19 +1,19 @@
 """Publishes *notes*: what only the controller can see, written to Redis for `koncli explain`."""
 
-from collections.abc import Awaitable, Callable
-from typing import Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiUnavailable
 
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
 REPUBLISH_INTERVAL_S: Final = 25.0
 """Seconds after which a note is written again, because it expires, or Redis may have lost it."""
 
-Entry = TypeVar("Entry")
 
-
-class NotePublisher(Generic[Entry]):
+class NotePublisher[Entry]:
     """Keeps one kind of note up to date in Redis. Each namespace has one such note, made of named entries.
 
     `write(namespace, entries)` stores a note, and may remove entries that it no longer needs. Two writes for a

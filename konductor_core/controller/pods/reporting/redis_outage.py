@@ -7,15 +7,18 @@ A *gated* pod is one that Konductor's scheduling gate keeps unscheduled.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.observability.events import EventRecorder
-from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.pods.plan import Plan
 from konductor_core.values.durations import HOUR
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
 
 __all__ = ["RedisOutageReporter"]
 

@@ -6,10 +6,14 @@ become ready, and when a holder does.
 A *snapshot* (`status`) is the state of an object, as read from Redis.
 """
 
-from konductor_core.controller.observability.stalls import StallDetector
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
+from typing import TYPE_CHECKING
+
 from konductor_core.models import Holder, PermitStatus, Status
 from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from konductor_core.controller.observability.stalls import StallDetector
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 
 __all__ = ["StartProgressTracker"]
 

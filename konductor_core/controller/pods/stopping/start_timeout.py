@@ -14,13 +14,9 @@ its pods. A `status` is the state of a lock, as read from Redis.
 import asyncio
 import logging
 from collections import defaultdict, deque
-from collections.abc import Callable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import RedisStore
-from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.stopping.stopping import delete_unchanged_pod, stop_pod
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import MAX_RETRY_SECONDS, object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows import holds
@@ -28,11 +24,18 @@ from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import ApiError, KubernetesClient, Scope
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE
-from konductor_core.pods.grants import BoundLease
 from konductor_core.rules.lifecycle import decisions
 from konductor_core.rules.lifecycle.decisions import START_TIMED_OUT, FailedStart, StartVerdict, held_by, judge_start
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import MEMBERS_LIMIT
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from konductor_core.controller.datastore.store import RedisStore
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
+    from konductor_core.pods.grants import BoundLease
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["StuckPodChecker", "UnstartedHolderChecker", "judge_with_events"]
 

@@ -4,14 +4,17 @@ A *gated* pod is one that a scheduling gate keeps unscheduled, so that it has no
 """
 
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from konductor_core.errors import Superseded
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.rules.arrivals.attempts import PASSED_DEADLINE
-from konductor_core.rules.lifecycle.decisions import Stop
 from konductor_core.rules.lifecycle.pods import Pod
 from konductor_core.values.durations import rfc3339
+
+if TYPE_CHECKING:
+    from konductor_core.rules.lifecycle.decisions import Stop
 
 
 async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:
@@ -41,7 +44,7 @@ async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
         await api.patch(pod.key, {"metadata": metadata, "spec": {"activeDeadlineSeconds": PASSED_DEADLINE}})
     except ApiUnavailable:
         raise
-    except (ObjectMissing, Conflict):
+    except ObjectMissing, Conflict:
         return ""  # the pod is gone
     except ApiError as error:  # an admission webhook chooses its own HTTP status
         return str(error)

@@ -11,25 +11,28 @@ extract that outlives the report's Job would be remembered a second time. The em
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.selections import ANY_JOB
-from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.observability.events import EventRecorder
-from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
-from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiError, ApiUnavailable, Forbidden, KubernetesClient, Scope
 from konductor_core.rules.wait_for.cron_jobs import KEPT_CRON_JOB_RUNS, WaitingCronJob
-from konductor_core.rules.wait_for.dependents import Dependent
-from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
+    from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
+    from konductor_core.rules.wait_for.dependents import Dependent
+    from konductor_core.rules.wait_for.records import WaitRecord
 
 __all__ = ["CronJobRunTracker"]
 

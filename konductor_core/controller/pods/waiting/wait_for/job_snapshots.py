@@ -10,24 +10,27 @@ its *attempts*. The last state of a deleted Job is its *outcome*, which the cont
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.conditions.wait_for import PodContext, Unmet, deciding_state, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_RECHECK_SECONDS, JobCache, JobEntry, now
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.cluster_cache import ClusterCache
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
-from konductor_core.models import Condition
 from konductor_core.rules.wait_for.dependents import JobListing, has_ended_since
 from konductor_core.rules.wait_for.jobs import SeenJob, version_number
 from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
+    from konductor_core.controller.watches.cluster_cache import ClusterCache
+    from konductor_core.models import Condition
+    from konductor_core.values.shapes import Json
 
 __all__ = ["JobSnapshot", "JobSnapshotReader"]
 

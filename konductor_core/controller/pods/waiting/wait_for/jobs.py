@@ -14,25 +14,28 @@ repetitions, the *attempts*: they share a name, or a CronJob and a scheduled tim
 import asyncio
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
-from konductor_core.conditions.observed_states import ObservedState
-from konductor_core.conditions.selections import KnownJob
-from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Pod, Table
 from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.kube_client import Forbidden, KubernetesClient
 from konductor_core.rules.arrivals.outcomes import REPLACEMENT_MS
-from konductor_core.rules.wait_for.jobs import SeenJob
 from konductor_core.rules.wait_for.outcomes import JobOutcome, certainty
-from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Container, Iterable, Iterator
+
+    from konductor_core.conditions.observed_states import ObservedState
+    from konductor_core.conditions.selections import KnownJob
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+    from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Pod, Table
+    from konductor_core.rules.wait_for.jobs import SeenJob
+    from konductor_core.rules.wait_for.records import WaitRecord
+    from konductor_core.values.shapes import Json
 
 __all__ = ["JobCache", "JobEntry", "now"]
 

@@ -14,23 +14,26 @@ that one of its pods has met all conditions. Once that exists, the dependent nee
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.selections import KnownJob, is_of_run
-from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-from konductor_core.controller.observability.events import EventRecorder
-from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
-from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.rules.wait_for.dependents import Dependent, JobListing
 from konductor_core.rules.wait_for.outcomes import JobOutcome, needed_outcomes
 from konductor_core.rules.wait_for.records import WaitRecord, outcome_key
 from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
+    from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache, JobEntry
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace
 
 __all__ = ["OutcomeRecorder"]
 

@@ -8,15 +8,17 @@ from its revision.
 """
 
 from dataclasses import replace
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.wait_for import Unmet
-from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.pods.stopping.stopping import delete_gated_pod
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
-from konductor_core.kube_client import KubernetesClient
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.rules.wait_for.stateful_sets import judge_outdated
+
+if TYPE_CHECKING:
+    from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
+    from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["OutdatedPodDeleter"]
 

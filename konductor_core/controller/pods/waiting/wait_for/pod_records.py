@@ -15,20 +15,23 @@ A *run* names one execution of a pipeline, such as a release. An *outcome* is th
 revision's *family* is its workload with all its revisions.
 """
 
-from collections.abc import Collection, Iterable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.conditions.wait_for import is_remembered
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.kube_client import KubernetesClient, Scope
-from konductor_core.models import Condition
 from konductor_core.rules.schedules import cron_job_uid_of
-from konductor_core.rules.wait_for.outcomes import Proof
 from konductor_core.rules.wait_for.records import WaitRecord, record_key, record_spec
 from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
+    from konductor_core.controller.watches.cluster_cache import Pod
+    from konductor_core.models import Condition
+    from konductor_core.rules.wait_for.outcomes import Proof
+    from konductor_core.values.shapes import Json
 
 __all__ = ["PodRecords", "RecordResolver", "own_revision"]
 

@@ -9,10 +9,9 @@ state of a Job, and a *proof* is a record that says which outcomes count for its
 
 import asyncio
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, owner_reference
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import Conflict, KubernetesClient, ObjectMissing
 from konductor_core.models.wait_record import WORKLOAD_LABEL
@@ -21,6 +20,9 @@ from konductor_core.rules.wait_for.records import WaitRecord, family_of
 from konductor_core.rules.wait_for.revisions import OF_WORKLOADS, REVISIONS, Revision, template_of
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
+
+if TYPE_CHECKING:
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 
 __all__ = ["RecordAdopter"]
 

@@ -11,13 +11,9 @@ has met all its conditions. A *run* names one execution of a pipeline, such as a
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.observability.clock import wall_clock_ms
-from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
-from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient
 from konductor_core.models.gate import REPLICATED
@@ -25,9 +21,16 @@ from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.rules.wait_for.dependents import Template
 from konductor_core.rules.wait_for.outcomes import needed_outcomes
 from konductor_core.rules.wait_for.records import WaitRecord, dependent_id_of
-from konductor_core.rules.wait_for.revisions import RevisionRef
 from konductor_core.values.durations import HOUR, SECOND
-from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+    from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
+    from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
+    from konductor_core.rules.wait_for.revisions import RevisionRef
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["RecordCollector"]
 

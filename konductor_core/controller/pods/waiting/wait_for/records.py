@@ -10,11 +10,9 @@ record.
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.observability.events import EventRecorder
 from konductor_core.controller.watches.cluster_cache import Namespace, Table
 from konductor_core.controller.watches.event_handlers import notify
 from konductor_core.controller.watches.reflector import Reflector, read_or_skip
@@ -27,15 +25,20 @@ from konductor_core.kube_client import (
     Scope,
     api_version,
 )
-from konductor_core.models import Condition
 from konductor_core.models.wait_record import CONTENT_LABEL, HOME_ANNOTATION, JOB_LABEL, KIND, WORKLOAD_LABEL
-from konductor_core.rules.wait_for.dependents import Dependent
 from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof, certainty
 from konductor_core.rules.wait_for.records import WaitRecord, family_of, outcome_key, record_key, record_spec
 from konductor_core.rules.wait_for.revisions import Revision
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.values.shapes import Json
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.models import Condition
+    from konductor_core.rules.wait_for.dependents import Dependent
+    from konductor_core.values.shapes import Json
 
 __all__ = ["WaitRecordCache", "owner_reference", "report_refusal"]
 
@@ -44,8 +47,6 @@ REFUSAL_KEPT_SECONDS: Final = 5.0
 
 Otherwise each of the many Jobs that a pod may await would cause its own attempts.
 """
-
-G = TypeVar("G")
 
 
 class WaitRecordCache:
@@ -205,7 +206,7 @@ class WaitRecordCache:
         patch = {"spec": {"outcome": {**merged.stored(), "labels": labels}}}
         try:
             body = await self._api.patch(record.key, patch, version=record.version)
-        except (Conflict, ObjectMissing):
+        except Conflict, ObjectMissing:
             await self._refresh(record.key)
             return False
         self.table.put_reply(record.key, WaitRecord.of(body), earlier=record)
@@ -256,7 +257,7 @@ async def report_refusal(recorder: EventRecorder, dependent: Revision, error: Ap
     await recorder.emit(dependent.ref, dependent.uid, "WaitNotRecorded", message)
 
 
-def _update_index(
+def _update_index[G](
     index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None
 ) -> None:
     """Put a record into one group of an index. If `record` is None, remove the key, and the group once it is empty."""

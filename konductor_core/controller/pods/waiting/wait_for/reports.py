@@ -6,7 +6,7 @@ In Redis, each namespace has one *note*, which lists its waiting pods with their
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.wait_for import ended_waits, has_changed, subject_of
 from konductor_core.controller.observability.clock import wall_clock_ms
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 __all__ = ["OnEnd", "WaitReporter"]
 
-OnEnd: TypeAlias = "Callable[[ObjectRef, int, Sequence[PastWait]], None]"
+type OnEnd = Callable[[ObjectRef, int, Sequence[PastWait]], None]
 """Is called with a pod's ref, the pod's creation time in milliseconds, and its waits that have just ended."""
 
 MAX_FAILED_JOBS_READ: Final = 5

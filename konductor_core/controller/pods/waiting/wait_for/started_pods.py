@@ -7,14 +7,12 @@ Only this command writes such records. If the controller did so by itself, remov
 let all pods of its revision skip their Jobs.
 """
 
-from collections.abc import AsyncIterator
-from datetime import datetime
+from typing import TYPE_CHECKING
 
 import click
 
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
-from konductor_core.controller.settings import ControllerSettings
 from konductor_core.controller.watches.access import configuration, connect
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.kube_client import KubernetesClient, Scope
@@ -29,6 +27,12 @@ from konductor_core.rules.wait_for.revisions import Revision, revision_of, templ
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod
 from konductor_core.values.shapes import Json, items
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+    from datetime import datetime
+
+    from konductor_core.controller.settings import ControllerSettings
 
 __all__ = ["record_started", "run_command"]
 

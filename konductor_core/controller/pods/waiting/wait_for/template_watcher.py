@@ -14,24 +14,26 @@ Job, stored in a WaitRecord.
 import asyncio
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import may_look
-from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
-from konductor_core.controller.pods.waiting.wait_for.cron_job_runs import CronJobRunTracker
-from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
-from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
-from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Namespace, Pod, Table
 from konductor_core.controller.work_queue import WorkQueue, object_queue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.rules.schedules import is_by_hand, scheduled_time
 from konductor_core.rules.wait_for.dependents import Template
-from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.rules.wait_for.revisions import OF_WORKLOADS
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+    from konductor_core.controller.pods.waiting.wait_for.cron_job_runs import CronJobRunTracker
+    from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
+    from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
+    from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache, Namespace, Pod, Table
+    from konductor_core.rules.wait_for.records import WaitRecord
 
 __all__ = ["TemplateWatcher"]
 

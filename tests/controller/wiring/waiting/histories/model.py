@@ -30,7 +30,7 @@ class Revision:
     has_started: bool = False
     was_cut_short: bool = False
     """A pod has met all its conditions, but the pod or the controller was gone before the pod could start."""
-    previous: "Revision | None" = None
+    previous: Revision | None = None
 
     @property
     def template(self):
