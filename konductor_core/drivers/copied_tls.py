@@ -12,6 +12,8 @@ Both functions take a connection that is not connected yet, and leave one withou
 
 from __future__ import annotations
 
+__lazy_modules__ = ["redis.asyncio.connection"]  # koncli has no memory to spare; Python 3.15 imports it at first use
+
 import socket
 from typing import TYPE_CHECKING, Any
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+__lazy_modules__ = ["asyncio"]  # koncli has no memory to spare; Python 3.15 imports it at first use
+
 import asyncio
 import os
 from typing import TYPE_CHECKING, Protocol

@@ -6,6 +6,8 @@ use, with `__dict__.setdefault`, so that two threads get the same one without a 
 
 from __future__ import annotations
 
+__lazy_modules__ = ["asyncio"]  # koncli has no memory to spare; Python 3.15 imports it at first use
+
 import asyncio
 import inspect
 import sys

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+# Only a user's own redis-py client needs this module, which loads asyncio. Python 3.15 imports it at first use.
+__lazy_modules__ = ["konductor_core.drivers.clients"]
+
 from copy import copy
 from typing import TYPE_CHECKING, Any, Never, Self, cast
 
