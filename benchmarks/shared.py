@@ -13,7 +13,7 @@ from konductor_core import Konductor
 from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.settings.redis_url import with_user
 from konductor_core.storage import acl, keys
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from konductor_core.values.guests import USER_PREFIX
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def run(place: Place) -> list[Line]:
     """Time an acquire and its release. The controller's part is done first: functions, user and invitations."""
     user = USER_PREFIX + NAMESPACE
     with place.client() as admin, Konductor(place.url, namespace=HOST) as host:
-        admin.function_load(SOURCE, replace=True)
+        admin.function_load(read_source(), replace=True)
         admin.execute_command("ACL", "SETUSER", user, "on", ">pw", *acl.tenant(NAMESPACE), *acl.keys_and_channels(HOST))
         host.driver.run(note_guests(HOST, GUESTS))
         admin.persist(keys.guests(HOST))

@@ -65,16 +65,13 @@ _EXPORT: Final = re.compile(r"^--@export (.+)$", re.MULTILINE)
 _CODE: Final = re.compile(rf"\b(?:{'|'.join(Code.__members__)})\b")
 _COMMENT: Final = re.compile(r"^ *(?:--.*)?\n", re.MULTILINE)
 """Matches empty lines and comment lines. They are left out, so that a reworded comment does not rename the library."""
-_MODULE: Final = '''"""The library of Redis Functions. Written by `make generate`: edit lua/ instead."""
+_MODULE: Final = '''"""The names in the library of Redis Functions. Written by `make generate`: edit lua/ instead."""
 
 from typing import Final
-
-from konductor_core.storage.source import read_source
 
 NAME: Final = "{name}"
 OPERATIONS: Final = (
 {operations})
-SOURCE: Final = read_source()
 '''
 
 

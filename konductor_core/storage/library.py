@@ -1,8 +1,6 @@
-"""The library of Redis Functions. Written by `make generate`: edit lua/ instead."""
+"""The names in the library of Redis Functions. Written by `make generate`: edit lua/ instead."""
 
 from typing import Final
-
-from konductor_core.storage.source import read_source
 
 NAME: Final = "konductor_b1eabf31ac"
 OPERATIONS: Final = (
@@ -69,4 +67,3 @@ OPERATIONS: Final = (
     "waitgroup_reset",
     "waitgroup_wait",
 )
-SOURCE: Final = read_source()

@@ -1,4 +1,4 @@
-"""Reads the built Lua library, which lies beside this module."""
+"""Reads the built Lua library, which lies beside this module. Few processes load it, so none keeps it in memory."""
 # ruff: noqa: PTH118, PTH120 - pathlib is slow to import
 
 import os

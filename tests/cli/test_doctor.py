@@ -13,7 +13,8 @@ from koncli.doctor.clock import _judge
 from koncli.doctor.findings import bad, doubtful, good, hidden, worst
 from koncli.doctor.rights import TRIED
 from konductor_core.storage import acl
-from konductor_core.storage.library import NAME, SOURCE
+from konductor_core.storage.library import NAME
+from konductor_core.storage.source import read_source
 from tests.cli.conftest import cli_on
 from tests.cli.reports import NAMES, examined
 from tests.support.clusters import ClusterSet
@@ -209,7 +210,7 @@ def test_a_confined_user_may_do_all_there_is_to_do_and_see_less(
 
 def with_user(server: Server, *rules: str) -> str:
     with server.client() as client:
-        client.function_load(SOURCE)
+        client.function_load(read_source())
         client.execute_command("ACL", "SETUSER", "team", "reset", "on", ">team", *rules)
     return f"unix://team:team@{server.socket}"
 

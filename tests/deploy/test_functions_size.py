@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from tests.deploy.rendering import BASE, base, documents, named, render, run
 from tools.deploy import template
 from tools.lua_library import PACKED, pack, unpack
@@ -24,14 +24,14 @@ ROOM = 600_000
 def grown(tmp_path_factory):
     """Return a copy of deploy/ with a larger library. gzip looks back only 32 KiB, so repeating saves nothing."""
     folder = shutil.copytree(BASE, tmp_path_factory.mktemp("grown") / "deploy")
-    (folder / "chart" / PACKED).write_text(pack((SOURCE * 3)[: max(ROOM, len(SOURCE))]))
+    (folder / "chart" / PACKED).write_text(pack((read_source() * 3)[: max(ROOM, len(read_source()))]))
     return folder
 
 
 @pytest.mark.parametrize("manifests", [render, base], ids=["helm", "kustomize"])
 def test_the_config_map_has_the_library_of_the_clients(manifests):
     files = named(manifests(), "ConfigMap", "konductor-functions")["data"]
-    assert {name: unpack(text) for name, text in files.items()} == {"functions.lua.gz.b64": SOURCE}
+    assert {name: unpack(text) for name, text in files.items()} == {"functions.lua.gz.b64": read_source()}
 
 
 def test_a_larger_library_fits_into_the_annotation_of_kubectl_apply(grown):

@@ -15,7 +15,8 @@ from konductor_core import Konductor, Unavailable, WouldBlock
 from konductor_core.certificates.bundle import Lifetimes, renewed
 from konductor_core.certificates.secret import now
 from konductor_core.storage import acl
-from konductor_core.storage.library import NAME, SOURCE
+from konductor_core.storage.library import NAME
+from konductor_core.storage.source import read_source
 from tests.deploy.rendering import containers, named, pods, render
 from tests.support import needs
 from tests.support.servers import executable, free_port, until, version
@@ -147,7 +148,7 @@ def test_an_older_server_reads_the_volume_after_a_rollback(pod, fresh_server):
     with newer.client(password="first") as admin:
         admin.execute_command("ACL", "SETUSER", "team-a", "on", ">secret", *acl.tenant("team-a"))
         admin.execute_command("ACL", "SAVE")
-        admin.function_load(SOURCE)
+        admin.function_load(read_source())
         with Konductor(f"unix://team-a:secret@{newer.socket}", namespace="team-a") as k:
             k.semaphore("s").define(2)
             tokens = {k.semaphore("s").acquire(ttl="1h").token}

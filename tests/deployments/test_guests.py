@@ -13,7 +13,7 @@ from konductor_core import AsyncKonductor, InvalidInput, Konductor, NotShared, W
 from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.settings.redis_url import with_user
 from konductor_core.storage import acl
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from konductor_core.values import process
 from tests.deployments.conftest import directory
 from tests.support.clusters import ClusterSet
@@ -42,7 +42,7 @@ def deployment(request: pytest.FixtureRequest) -> Iterator[Any]:
             assert any(running.owner(guest) is not running.owner(HOST) for guest in GUESTS)
         for node in getattr(running, "nodes", [running]):
             with node.client() as admin:
-                admin.function_load(SOURCE)
+                admin.function_load(read_source())
                 for each in (*GUESTS, STRANGER):
                     more = acl.keys_and_channels(HOST) if each in GUESTS else ()
                     admin.execute_command("ACL", "SETUSER", f"konductor-{each}", "on", ">pw", *acl.tenant(each), *more)

@@ -13,7 +13,7 @@ import redis
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout
 from konductor_core.storage import acl
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from tests.docs.blocks import ROOT
 from tests.support.servers import Kind, free_port, until
 from tests.support.tiers import SERVERS
@@ -29,7 +29,7 @@ RULE = shlex.split(re.search(r"^\$ redis-cli acl setuser team-a (.*)$", PAGE, re
 def user(server: Server, *more: str) -> str:
     """Make the page's user on a server and return the URL to be that user."""
     with server.client() as admin:
-        admin.function_load(SOURCE, replace=True)
+        admin.function_load(read_source(), replace=True)
         admin.execute_command("ACL", "SETUSER", "team-a", "reset", *RULE, *more)
     return server.tcp_url.replace("redis://", "redis://team-a:secret@")
 
@@ -182,7 +182,7 @@ def test_with_that_rule_no_code_of_the_users_own_runs(kind: Kind, fresh_server: 
             ("EVAL_RO", "return 1", 0),
             ("SCRIPT", "LOAD", "return 1"),
             ("SCRIPT", "FLUSH"),
-            ("FUNCTION", "LOAD", SOURCE),
+            ("FUNCTION", "LOAD", read_source()),
             ("FUNCTION", "LIST"),
             ("FUNCTION", "FLUSH"),
         ):

@@ -9,7 +9,8 @@ import pytest
 
 from konductor_core.errors import KonductorError
 from konductor_core.storage import keys as layout
-from konductor_core.storage.library import OPERATIONS, SOURCE
+from konductor_core.storage.library import OPERATIONS
+from konductor_core.storage.source import read_source
 from tests.lua.arguments import ARGUMENTS, kind_of
 from tests.lua.bench import NAMESPACE, Bench
 from tests.lua.conftest import real_bench
@@ -43,11 +44,11 @@ redis.call('ZADD', KEYS[2], unpack(scored))
 def short_of_steps(shared_servers: Any) -> Iterator[Bench]:
     """A bench on a server whose functions may take a hundredth of their steps: fewer rows are too many."""
     made = real_bench(shared_servers.empty("valkey"))
-    assert STEPS in SOURCE
+    assert STEPS in read_source()
     with made.client, made.k:
-        made.client.function_load(SOURCE.replace(STEPS, "STEPS = 100"), replace=True)
+        made.client.function_load(read_source().replace(STEPS, "STEPS = 100"), replace=True)
         yield made
-        made.client.function_load(SOURCE, replace=True)
+        made.client.function_load(read_source(), replace=True)
 
 
 def commands_run(bench: Bench) -> int:

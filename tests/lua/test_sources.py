@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 import pytest
 from redis import ResponseError
 
-from konductor_core.storage.library import NAME, OPERATIONS, SOURCE
+from konductor_core.storage.library import NAME, OPERATIONS
+from konductor_core.storage.source import read_source
 from konductor_core.values import durations
 from tests.lua.bytecode import compile_lua
 from tools.lua_library import build
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 LUA = Path(__file__).resolve().parents[2] / "lua"
 FILES = sorted(path.relative_to(LUA).as_posix() for path in LUA.rglob("*.lua"))
 LINE_LENGTH = 120
-BODY = SOURCE.partition("\n")[2]
+BODY = read_source().partition("\n")[2]
 """The library without its first line, which is not Lua."""
 
 # Numbers of 14 digits and more: moments in ms, tokens and epochs in µs, places in a queue.
@@ -88,7 +89,7 @@ def test_the_names_of_reply_codes_are_replaced_by_the_codes() -> None:
 
 
 def test_the_durations_of_the_functions_are_those_of_the_library() -> None:
-    found = dict(re.findall(r"^local ([A-Z_]+) = (\d+)$", SOURCE.partition("\nlocal call")[0], re.MULTILINE))
+    found = dict(re.findall(r"^local ([A-Z_]+) = (\d+)$", read_source().partition("\nlocal call")[0], re.MULTILINE))
     assert found
     assert found == {name: str(getattr(durations, name)) for name in found}
 
@@ -99,7 +100,7 @@ def test_every_file_is_in_the_contents_once() -> None:
 
 
 def test_the_library_loads_on_every_server(backend: redis.Redis) -> None:
-    backend.function_load(SOURCE, replace=True)
+    backend.function_load(read_source(), replace=True)
     assert len(backend.function_list(library=NAME)) == 1
 
 

@@ -11,8 +11,8 @@ import pytest
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import acl
 from konductor_core.storage.functions import LAST_USED
-from konductor_core.storage.library import SOURCE
 from konductor_core.storage.old_clients import UNSUPPORTED
+from konductor_core.storage.source import read_source
 from tests.cli.conftest import cli_on
 from tests.controller.emulation.api import NAMESPACES
 from tests.controller.stage import Stage, eventually
@@ -63,7 +63,7 @@ def test_the_library_of_each_release_before_the_previous_one_is_listed(release, 
 def test_doctor_tells_a_namespace_of_an_old_client(past, fresh_server, tmp_path):
     server = fresh_server()
     with server.client() as admin:
-        admin.function_load(SOURCE)
+        admin.function_load(read_source())
         admin.execute_command("ACL", "SETUSER", "etl", "on", ">pw", *acl.tenant("etl"))
     call(server, past, tmp_path)
     finding = clients(server.url.replace("unix://", "unix://etl:pw@"), tmp_path)

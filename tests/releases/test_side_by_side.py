@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.storage import acl
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
@@ -94,7 +94,7 @@ def test_an_old_client_grants_nothing_during_a_pause(past, server, tmp_path):
 
 
 def has_the_present_functions(past):
-    return any(path.read_text() == SOURCE for path in Path(past.split(os.pathsep)[0]).rglob("functions.lua"))
+    return any(path.read_text() == read_source() for path in Path(past.split(os.pathsep)[0]).rglob("functions.lua"))
 
 
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
@@ -103,7 +103,7 @@ def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     server = fresh_server()
     with server.client() as admin:
         if not has_the_present_functions(past):
-            admin.function_load(SOURCE)
+            admin.function_load(read_source())
         admin.execute_command("ACL", "SETUSER", "etl", "on", ">pw", *acl.tenant("etl"))
     with koncli(server.url.replace("unix://", "unix://etl:pw@"), past, tmp_path) as old:
         said = old.start("barrier", "status", "b").end()

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 import pytest
 
 from konductor_core.storage import acl
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from tests.support.certificates import Authority
 from tests.support.clusters import ClusterSet
 from tests.support.sentinels import SentinelSet
@@ -89,7 +89,7 @@ class TenantServer(Server):
         super().start()
         rules = [word for namespace in NAMESPACES for word in acl.keys_and_channels(namespace)]
         with self.client() as client:
-            client.function_load(SOURCE, replace=True)
+            client.function_load(read_source(), replace=True)
             client.execute_command("ACL", "SETUSER", "tenant", "reset", "on", f">{PASSWORD}", *acl.COMMANDS, *rules)
         return self
 

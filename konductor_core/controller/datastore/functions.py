@@ -17,8 +17,9 @@ from redis.exceptions import OutOfMemoryError, RedisError
 from konductor_core.controller.datastore.redis_servers import RedisServers
 from konductor_core.drivers.failures import is_loaded_already, is_unsupported
 from konductor_core.storage.functions import LAST_USED
-from konductor_core.storage.library import NAME, SOURCE
+from konductor_core.storage.library import NAME
 from konductor_core.storage.old_clients import CHECK_ANSWERED, CHECK_BEGINS, UNSUPPORTED, OldCall, old_call
+from konductor_core.storage.source import read_source
 from konductor_core.values.durations import DAY
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class FunctionLoader:
         self._store = store
         self._cache = cache
         self._on_old_call = on_old_call
-        self._texts = {NAME: SOURCE, RESERVE: RESERVE_TEXT}
+        self._texts = {NAME: read_source(), RESERVE: RESERVE_TEXT}
         """The source of each library that all masters should have, by the library's name."""
         self.problem = ""
         """Why a server lacks functions, for the status of this replica; else empty."""

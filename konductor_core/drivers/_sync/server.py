@@ -17,7 +17,7 @@ from konductor_core.drivers.thread_runtime.subscriptions import Subscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
-from konductor_core.storage.library import SOURCE
+from konductor_core.storage.source import read_source
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import is_interruption, reraise_interruption, tolerate
 
@@ -144,7 +144,7 @@ class Server:
             step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
         elif isinstance(step, Call) and lacks_functions(error):
             try:
-                connection.exchange(("FUNCTION", "LOAD", SOURCE), self.pool.timeout(until))
+                connection.exchange(("FUNCTION", "LOAD", read_source()), self.pool.timeout(until))
             except ResponseError as refusal:
                 if not is_loaded_already(refusal):  # by another client
                     raise

@@ -11,7 +11,8 @@ import redis
 from konductor_core import Konductor
 from konductor_core.controller.datastore.functions import RESERVE
 from konductor_core.storage import acl
-from konductor_core.storage.library import NAME, SOURCE
+from konductor_core.storage.library import NAME
+from konductor_core.storage.source import read_source
 from tests.controller.stage import Stage, eventually
 from tests.support.clusters import ClusterSet
 from tests.support.tiers import SERVERS
@@ -46,7 +47,7 @@ async def test_functions_are_there_again_after_a_restart_without_data(own_server
 
 async def test_those_of_another_release_are_loaded_again_too(own_server: Server) -> None:
     with own_server.client() as client:
-        client.function_load(SOURCE.replace(NAME, OTHER))
+        client.function_load(read_source().replace(NAME, OTHER))
     async with Stage(own_server.url) as stage, stage.controller() as controller:
         await eventually(lambda: OTHER in controller.functions._texts, "the controller knows them")
         own_server.kill()
@@ -60,7 +61,7 @@ async def test_a_version_that_nothing_has_called_for_a_month_is_removed(
     monkeypatch.setattr("konductor_core.controller.datastore.functions.UNUSED_FOR", 0)
     monkeypatch.setattr("konductor_core.controller.datastore.functions.INTERVAL", 0.05)
     with own_server.client() as client:
-        client.function_load(SOURCE.replace(NAME, OTHER))
+        client.function_load(read_source().replace(NAME, OTHER))
     async with Stage(own_server.url) as stage, stage.controller():
         await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "only the own one is left")
 
@@ -71,7 +72,7 @@ async def test_a_full_server_takes_a_new_version_in_place_of_the_reserve(own_ser
             await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "the functions are loaded")
         with own_server.client() as client:
             client.function_delete(NAME)
-            client.function_load(SOURCE.replace(NAME, OTHER))
+            client.function_load(read_source().replace(NAME, OTHER))
             used: Any = client.info("memory")["used_memory"]
             client.config_set("maxmemory", used - 10_000)
             with pytest.raises(redis.OutOfMemoryError):
@@ -99,7 +100,7 @@ async def test_a_tenant_waits_until_the_functions_are_loaded(own_server: Server)
 
         acquired = asyncio.create_task(asyncio.to_thread(acquire))
         await asyncio.sleep(0.3)
-        admin.function_load(SOURCE)
+        admin.function_load(read_source())
         assert await acquired
 
 
