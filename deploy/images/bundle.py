@@ -102,6 +102,8 @@ def programs(wheel: Path, *names: str) -> None:
         path.write_text(script, encoding="utf-8")
         path.chmod(0o755)
     _compile(*(PACKAGES / name for name in folders))
+    _drop_docstrings(PACKAGES / "konductor_core")
+    _compile(PACKAGES / "konductor_core/controller")  # the docstrings of its commands are their help
 
 
 def _pip(lock: Path, target: Path) -> None:
