@@ -94,7 +94,7 @@ def test_two_programs_that_lock_in_opposite_order_are_a_likely_deadlock(cli, sta
     one, two = f"process {first_pid} of laptop", f"process {second_pid} of laptop"
     assert cycle(cli, a) == {(one, b, two), (two, a, one)}
     text = cli("explain", a).out
-    assert f"Repair   stop {one}, which releases {a}" in text
+    assert f"Repair   stop {one}, which frees {a} within its TTL" in text
     assert f"({two}) has held {b}" in text, "the chain goes on from the holder to what its process waits for"
 
 

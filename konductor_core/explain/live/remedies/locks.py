@@ -95,7 +95,8 @@ def ending_holder(graph: WaitGraph, held: Held, when: str) -> Remedy:
     pods = _pods_of(graph, held)
     if not pods:
         program = describe_process(held.lease.process) if held.lease.process else held.holder
-        return Remedy(f"{when}stop {program}, which releases {held.ref.id}")
+        # A program that a signal kills releases nothing: its lease expires.
+        return Remedy(f"{when}stop {program}, which frees {held.ref.id} within its TTL")
     origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
     _, deployment = split_guest(origin.name)
     replacement = f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""

@@ -151,7 +151,7 @@ INCIDENTS = {
             "likely a deadlock: vm/8-1-f waits for mutex/a, which vm/7-1-f holds; "
             "vm/7-1-f waits for mutex/b, which vm/8-1-f holds"
         ),
-        "stop process 7 of vm, which releases mutex/a",
+        "stop process 7 of vm, which frees mutex/a within its TTL",
     ),
     "deadlock of barriers": (
         NamespaceSnapshot("etl", (stage("a", [EXTRACT], [TRANSFORM]), stage("b", [TRANSFORM], [EXTRACT]))),

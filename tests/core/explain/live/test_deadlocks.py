@@ -38,7 +38,7 @@ def test_two_that_wait_for_each_others_lock_are_a_deadlock_from_either_side() ->
 def test_the_ways_out_of_a_deadlock_break_one_of_its_links() -> None:
     found = told("p", *A_AND_B)
     assert [(each.type, each.command or each.text) for each in found.remedies] == [
-        ("repair", "stop p, which releases mutex/a"),
+        ("repair", "stop p, which frees mutex/a within its TTL"),
         ("override", "koncli mutex force-release a p -n etl"),
         ("override", "koncli mutex force-release b q -n etl"),
     ]
