@@ -5,6 +5,7 @@ Without them, a remedy that `koncli --context=staging explain` prints would run 
 
 from __future__ import annotations
 
+import os
 import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -49,5 +50,7 @@ def url_option(url: str) -> str:
     """Return the option `--redis-url`. If the URL has a password, a shell variable stands in its place."""
     if parse_redis_url(url).password is None:
         return shlex.quote(f"--redis-url={url}")
+    # The usual variable may name another Redis, on which the command must not act.
+    variable = "KONDUCTOR_REDIS_URL" if os.environ.get("KONDUCTOR_REDIS_URL") == url else "URL_WITH_PASSWORD"
     # With an empty URL, koncli would turn to the cluster of kubectl. So the shell refuses an unset variable.
-    return '--redis-url="${KONDUCTOR_REDIS_URL:?}"'
+    return f'--redis-url="${{{variable}:?}}"'

@@ -7,6 +7,8 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import pytest
+
 from koncli.local.display.page import RunSource
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.settings.config import Settings
@@ -60,7 +62,12 @@ def test_the_demo_pipeline_can_be_watched_from_the_first_pod_to_the_end(local: L
     assert run.finish().code == 0
 
 
-def test_the_commands_of_the_page_do_not_show_the_password_of_the_users_own_server() -> None:
+@pytest.mark.parametrize(
+    "exported, variable",
+    [("redis://team:hush@redis.example", "KONDUCTOR_REDIS_URL"), ("redis://other.example", "URL_WITH_PASSWORD")],
+)
+def test_the_commands_of_the_page_name_the_users_own_server_without_its_password(monkeypatch, exported, variable):
+    monkeypatch.setenv("KONDUCTOR_REDIS_URL", exported)
     settings = Settings.load({"redis_url": "redis://team:hush@redis.example"}, {})
     shown = [
         RunSource(settings, Pipeline(), dict, is_embedded=is_embedded).runnable("koncli mutex unlock orders")
@@ -68,7 +75,7 @@ def test_the_commands_of_the_page_do_not_show_the_password_of_the_users_own_serv
     ]
     assert shown == [
         "koncli --redis-url=redis://team:hush@redis.example mutex unlock orders",
-        'koncli --redis-url="${KONDUCTOR_REDIS_URL:?}" mutex unlock orders',
+        f'koncli --redis-url="${{{variable}:?}}" mutex unlock orders',
     ]
 
 
