@@ -122,7 +122,8 @@ class LocalArrivals:
                     await self._k.driver.run(barriers.withdraw(keys, participant, gang_pod_uid))
             expected = await self._k.driver.run(with_followers(target, current.expected.values()))
             self._absent[target] = keys  # before the call, or `run` could miss a key that is created meanwhile
-            lost_arrivals = await self._k.driver.run(pod_arrivals.report(keys, expected, current.unlisted))
+            report = pod_arrivals.report(keys, expected, current.unlisted, is_local=True)
+            lost_arrivals = await self._k.driver.run(report)
             if lost_arrivals is not None:  # the object exists
                 del self._absent[target]
 

@@ -109,12 +109,13 @@ class Expected(NamedTuple):
         """True if it is listed, and has not failed."""
         return self.is_listed and self.failure is None
 
-    def record(self, namespace: str) -> Record:
+    def record(self, namespace: str, *, is_local: bool) -> Record:
         """Return the fields that `latch_expect` takes."""
         record: Record = {"id": self.id, "name": self.name}
         if self.failure:
             record.update(at=max(0, self.failure.at_ms), owed=self.pending_arrivals, final=int(self.is_final))
-            record["sentence"] = " ".join(self.failure.sentence(namespace).split())
+            sentence = self.failure.summary if is_local else self.failure.sentence(namespace)
+            record["sentence"] = " ".join(sentence.split())
             record["json"] = compact(asdict(self.failure))
         elif not self.is_listed:
             record["gone"] = 1
@@ -129,10 +130,12 @@ def report(
     *,
     is_gang_queued: bool = False,
     began_ms: int = 0,
+    is_local: bool = False,
 ) -> Flow[int | None]:
     """Note who is at work and who has failed. A failure creates a missing key.
 
-    `unlisted` is the number of further participants at work that `expected` does not name.
+    `unlisted` is the number of further participants at work that `expected` does not name. With `is_local`, for
+    `koncli local run`, a failure's text suggests no commands, because they would act on the user's cluster.
 
     If failures keep the object from opening, return the number of arrivals that they have cost, apart from those of
     superseded work. Otherwise return 0, or None if the object does not exist or has another `epoch`.
@@ -140,7 +143,7 @@ def report(
     # Only `EXPECTED` rows are sent, so the failures come first, and then those at work.
     rows = sorted(expected, key=lambda participant: (participant.failure is None, not participant.is_listed))
     unlisted += sum(row.is_at_work for row in rows[EXPECTED:])
-    participants = [row.record(keys.namespace) for row in rows[:EXPECTED]]
+    participants = [row.record(keys.namespace, is_local=is_local) for row in rows[:EXPECTED]]
     answer = yield Call(
         EXPECT, keys.meta, (epoch, unlisted, int(is_gang_queued), began_ms, *to_words({}, participants=participants))
     )

@@ -29,3 +29,13 @@ def test_a_failed_job_fails_a_barrier_that_asks_for_it(local):
     shards = annotated(job("extract", "exit $JOB_COMPLETION_INDEX", job=INDEXED), arrive_barrier="b")
     result = local.run(konductor("Barrier", "b", expected=2, onFailure="Fail"), shards)
     assert any("barrier/b has failed, because extract-1 has failed" in line for line in result.lines)
+
+
+def test_a_failed_wait_suggests_no_command_that_acts_on_a_cluster(local):
+    extract = annotated(job("extract", "exit 3", job={"backoffLimit": 0}), arrive_barrier="b")
+    load = annotated(job("load", "true", job={"backoffLimit": 0}), wait_barrier="b")
+    run = local.start(konductor("Barrier", "b", expected=1, onFailure="Fail"), extract, load, args=("--stay",))
+    error = run.wait_for("error: barrier/b has failed")
+    assert "extract" in error
+    assert "kubectl" not in error
+    assert "koncli rerun" not in error
