@@ -22,6 +22,14 @@ PRINT_CALLER = "import os; from konductor_core.settings import callers; print(ca
 WHEN_LEFT_BEHIND = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): pass\n"
 
 
+@pytest.fixture(autouse=True)
+def _without_a_cached_name() -> Iterator[None]:
+    """Hiding /proc changes the name of this process, which no other test may inherit."""
+    callers.this.cache_clear()
+    yield
+    callers.this.cache_clear()
+
+
 @pytest.fixture(params=["proc", extended("ps")])
 def system(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Look at processes by /proc, or as where there is none."""
