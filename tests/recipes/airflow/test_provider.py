@@ -10,6 +10,7 @@ import pytest
 
 from konductor_core import BarrierFailed, Konductor
 from konductor_core.airflow import pod_annotations
+from tests.recipes.airflow.installation import TOOL
 
 if TYPE_CHECKING:
     from tests.recipes.airflow.installation import Airflow
@@ -109,10 +110,14 @@ def test_the_final_state_decides_who_arrives(run, barrier, phase, arrivals):
     assert (status.phase, sorted(arrival.id for arrival in status.arrivals)) == (phase, arrivals)
 
 
+# `airflow dags test` of Airflow 3.2.0 gives a task's callback no exception.
+EXCEPTION = "" if TOOL == "airflow-oldest" else ": ValueError"
+
+
 @pytest.mark.parametrize(
     "barrier, reason",
     [
-        ("task-failed", r"the Airflow task provider/failed failed in manual\S+: ValueError; clear"),
+        ("task-failed", rf"the Airflow task provider/failed failed in manual\S+{EXCEPTION}; clear"),
         ("dag-failed", r"the Airflow DAG provider failed in manual\S+: task_failure; clear"),
         ("after-failure", "a task of the Airflow DAG provider failed in manual"),
     ],
