@@ -1,4 +1,4 @@
-"""Reads the built Lua library, which lies beside this module. Few processes load it, so none keeps it in memory."""
+"""Reads the built Lua library, which lies beside this module. A client reads it only to load it, which saves memory."""
 # ruff: noqa: PTH118, PTH120 - pathlib is slow to import
 
 import os
