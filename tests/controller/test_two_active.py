@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.controller.leader import Leader
-from konductor_core.values.identity import Kind
+from konductor_core.controller.objects.status_writer import StatusWriter
+from konductor_core.values.identity import Kind, ObjectRef
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
@@ -29,13 +30,26 @@ def _all_lead(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Leader, "run", run)
 
 
+@pytest.fixture
+def computed(monkeypatch):
+    """Return the last status that each replica has computed, by its writer and the object's name."""
+    statuses, put = {}, StatusWriter.put
+
+    def record(writer, resource, status):
+        statuses[writer, resource.key.name] = status
+        put(writer, resource, status)
+
+    monkeypatch.setattr(StatusWriter, "put", record)
+    return statuses
+
+
 @pytest.mark.usefixtures("_all_lead")
-async def test_two_active_replicas_do_the_work_of_one(fresh_server: FreshServer) -> None:
+async def test_two_active_replicas_do_the_work_of_one(fresh_server: FreshServer, computed) -> None:
     server = fresh_server(options={"requirepass": "sesame"})
     async with (
         Stage(server.url) as stage,
-        stage.controller(),
-        stage.controller(instance="controller-1"),
+        stage.controller() as first,
+        stage.controller(instance="controller-1") as second,
     ):
         await asyncio.gather(label(stage, "etl"), stage.api.apply(B, "b", {"expected": 3}))
         await stage.api.apply(S, "s", {"permits": 2})
@@ -51,6 +65,11 @@ async def test_two_active_replicas_do_the_work_of_one(fresh_server: FreshServer)
         await stage.shown("b", progress="1/3")
         await stage.shown("rounds", lastOpenedCycle=1, cycle=2, arrived=0)
         url = await connected(stage)
+        # Either replica may restore, from its own status, which may be behind the one that the other has written.
+        await eventually(
+            lambda: all(has_last_changes(stage, replica, computed) for replica in (first, second)),
+            "both replicas have the last changes",
+        )
         with server.client() as admin:
             admin.flushall()
         await eventually(lambda: is_back(stage), "everything is back")
@@ -61,6 +80,19 @@ async def test_two_active_replicas_do_the_work_of_one(fresh_server: FreshServer)
         await eventually(lambda: usable(url), "the password in the Secret has prevailed")
         assert secret(stage)["redis-url"] == url
         assert stage.api.get_object(PODS, "etl", "p") is not None
+
+
+def has_last_changes(stage, replica, computed):
+    """Return whether a replica has computed the final statuses, and its cache has them as the API does."""
+
+    def statuses(kind, name):
+        resource = replica.cache.resource(ObjectRef(kind, "etl", name))
+        is_current = resource.version == stage.api.found(kind, name)["metadata"]["resourceVersion"]
+        return computed.get((replica.statuses, name), {}), resource.status if is_current else {}
+
+    holders = [[holder["holder"] for holder in status.get("holders", ())] for status in statuses(S, "s")]
+    progress = [status.get("progress") for status in statuses(B, "b")]
+    return holders == [["kept"]] * 2 and progress == ["1/3"] * 2
 
 
 async def is_back(stage: Stage) -> bool:
