@@ -50,7 +50,7 @@ sys.exit({function}())
 """A program. Without Python's module `site` it hears signals sooner."""
 
 _IMPORT_OF_ASYNCIO: Final = re.compile(rb"^(?=(?:from redis )?import asyncio|from (?:redis\.)?asyncio)", re.MULTILINE)
-"""The start of such a statement."""
+"""Matches the start of a line that imports asyncio or redis.asyncio, where the keyword `lazy` of Python 3.15 goes."""
 
 _LAZY: Final = "import kopf, kubernetes.aio.client, kubernetes.aio.config, sys; print(*sys.modules, sep='\\n')"
 
