@@ -1,6 +1,6 @@
-"""Run kubectl: for one answer, or to forward a port of this machine to one of a pod.
+"""Run kubectl: for one answer, or in the background, as to forward a port of this machine to one of a pod.
 
-A shell runs between koncli and a port-forward. It ends kubectl when its input closes, and so however koncli ends.
+In the background, a shell runs between koncli and kubectl. It ends kubectl when its input closes, however koncli ends.
 `processes.die_with` would not do: it ends a process with the thread that started it, and connections are made in
 threads that end. The shell and kubectl run in a session of their own, so Ctrl-C does not reach them: after Ctrl-C,
 koncli still needs the connection to withdraw its request for a lock.
@@ -22,7 +22,7 @@ from konductor_core.values.clock import boottime
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-__all__ = ["Forward", "KubectlError", "output_of"]
+__all__ = ["Background", "Forward", "KubectlError", "output_of"]
 
 _SHELL: Final = '"$@" </dev/null & exec >/dev/null 2>&1; read -r _; trap : TERM; kill 0; wait'
 """Starts kubectl in the background, waits until its own input closes, and then sends TERM to its process group."""
@@ -105,6 +105,60 @@ def _communicate(process: subprocess.Popen[bytes]) -> tuple[bytes, bytes, int]:
             return output, errors, shown_bytes
 
 
+class Background:
+    """A kubectl that serves in the background until `end`. `timeout` is the longest wait for its start, in seconds."""
+
+    def __init__(self, env: Mapping[str, str], timeout: float) -> None:
+        self._env = env
+        self._timeout = timeout
+        self._shell: subprocess.Popen[bytes] | None = None
+
+    def start(self, command: Sequence[str], ready: re.Pattern[str], name: str) -> re.Match[str]:
+        """Start kubectl in place of any earlier one, and wait until it prints what `ready` matches; return the match.
+
+        Raises `KubectlError`, whose text may call the command by its `name`.
+        """
+        self.end()
+        self._shell = subprocess.Popen(  # noqa: S603 - arguments are passed on as they are
+            ["/bin/sh", "-c", _SHELL, "koncli-forward", *command],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env=self._env,
+            start_new_session=True,
+        )
+        deadline = boottime() + self._timeout
+        text = ""
+        while not (match := ready.search(text)):
+            more = self._read(deadline - boottime())
+            if not more:
+                self.end()
+                raise KubectlError(text if more is not None else f"{name} does not answer in time")
+            text += more
+        return match
+
+    def is_running(self) -> bool:
+        """Return whether kubectl runs. Discard what it has printed, or a full pipe would block it."""
+        while more := self._read(0.0):
+            pass
+        return more is None
+
+    def end(self) -> None:
+        """End the shell and kubectl, if they run, and wait for them."""
+        if self._shell is not None:
+            shell, self._shell = self._shell, None
+            with shell:  # closes its input, and waits for it
+                pass
+
+    def _read(self, seconds: float) -> str | None:
+        """Return what kubectl prints next: "" if it has ended, or None if it prints nothing within `seconds`."""
+        if self._shell is None or self._shell.stdout is None:
+            return ""
+        if not select.select([self._shell.stdout], [], [], max(0.0, seconds))[0]:
+            return None
+        return os.read(self._shell.stdout.fileno(), 65536).decode(errors="replace")
+
+
 class Forward:
     """One `kubectl port-forward`, which runs from its first use until `close`.
 
@@ -113,10 +167,8 @@ class Forward:
 
     def __init__(self, command: Sequence[str], env: Mapping[str, str], timeout: float) -> None:
         self._command = command
-        self._env = env
-        self._timeout = timeout
+        self._process = Background(env, timeout)
         self._lock = threading.Lock()
-        self._shell: subprocess.Popen[bytes] | None = None
         self._started = 0.0
         self._port = 0
         self._is_closed = False
@@ -126,9 +178,10 @@ class Forward:
         with self._lock:
             if self._is_closed:  # the thread that listens to Sentinels may call after `close`: start no new kubectl
                 raise KubectlError("the port-forward was closed")
-            if not self._port or not self._is_running():  # no port: an interrupt came while it started
+            if not self._port or not self._process.is_running():  # no port: an interrupt came while it started
                 self._end()
-                self._start()
+                self._started = boottime()
+                self._port = int(self._process.start(self._command, _READY, "kubectl port-forward")[1])
             return self._port
 
     def renew(self) -> bool:
@@ -145,44 +198,6 @@ class Forward:
             self._is_closed = True
             self._end()
 
-    def _start(self) -> None:
-        """Start kubectl, and wait until it prints the local port that it has chosen."""
-        self._shell = subprocess.Popen(  # noqa: S603 - arguments are passed on as they are
-            ["/bin/sh", "-c", _SHELL, "koncli-forward", *self._command],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            env=self._env,
-            start_new_session=True,
-        )
-        self._started = boottime()
-        text = ""
-        while not (ready := _READY.search(text)):
-            more = self._read(self._started + self._timeout - boottime())
-            if not more:
-                self._end()
-                raise KubectlError(text if more is not None else "kubectl port-forward does not answer in time")
-            text += more
-        self._port = int(ready[1])
-
-    def _is_running(self) -> bool:
-        """Read what kubectl has printed, a line for each connection; return whether it still runs."""
-        while more := self._read(0.0):
-            pass
-        return more is None
-
-    def _read(self, seconds: float) -> str | None:
-        """Return what kubectl prints next: "" if it has ended, or None if it prints nothing within `seconds`."""
-        if self._shell is None or self._shell.stdout is None:
-            return ""
-        if not select.select([self._shell.stdout], [], [], max(0.0, seconds))[0]:
-            return None
-        return os.read(self._shell.stdout.fileno(), 65536).decode(errors="replace")
-
     def _end(self) -> None:
-        """End the shell and kubectl, if they run, and wait for them."""
         self._port = 0
-        if self._shell is not None:
-            shell, self._shell = self._shell, None
-            with shell:  # closes its input, and waits for it
-                pass
+        self._process.end()

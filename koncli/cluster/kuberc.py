@@ -33,6 +33,14 @@ BUILT_IN_DEFAULTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "logs": ("--follow=false", "--prefix=false", "--timestamps=false"),
     "patch": ("--output=", "--dry-run=none"),
+    "proxy": (
+        "--port=8001",
+        "--api-prefix=/",
+        r"--accept-hosts=^localhost$,^127\.0\.0\.1$,^\[::1\]$",
+        "--reject-methods=^$",
+        "--disable-filter=false",
+        "--www=",
+    ),
 }
 """For each command of kubectl, the options that decide what it does, asks or prints, with kubectl's own defaults.
 

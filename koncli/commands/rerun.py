@@ -11,6 +11,7 @@ in files still count.
 
 from __future__ import annotations
 
+from contextlib import closing
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -108,43 +109,43 @@ def rerun(
 
     # Read the Jobs and the objects.
     context = _find_context(app)
-    api = KubernetesApi(context, app.settings.namespace, app.env)
     saved = SavedJobs(context, app.settings.namespace, app.env)
     client = app.client(whole=True)  # `whole` ignores --run, which `ClusterState` gets separately
     run = None if subject else app.settings.run
-    state = ClusterState(api, saved.read(), client, run or "")
+    with closing(KubernetesApi(context, app.settings.namespace, app.env)) as api:
+        state = ClusterState(api, saved.read(), client, run or "")
 
-    # Plan.
-    chosen = named.jobs(state, force=force, from_start=from_start)
-    # A rerun that was interrupted with --from-start continues that way.
-    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
-        is_backfill = bool(named.run)
-        plan = plan_with_missing(state, chosen, is_backfill=is_backfill, force=force, ignore_deleted=ignore_deleted)
-    else:
-        plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
-    _explain_left_jobs(plan, state, named, chosen)
-    # `plan.left` has the Jobs that the plan does not start, each with the reason.
-    not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
+        # Plan.
+        chosen = named.jobs(state, force=force, from_start=from_start)
+        # A rerun that was interrupted with --from-start continues that way.
+        if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
+            is_backfill = bool(named.run)
+            plan = plan_with_missing(state, chosen, is_backfill=is_backfill, force=force, ignore_deleted=ignore_deleted)
+        else:
+            plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
+        _explain_left_jobs(plan, state, named, chosen)
+        # `plan.left` has the Jobs that the plan does not start, each with the reason.
+        not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
 
-    # Try the plan on the API server, complete it, and print it.
-    preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
-    steps = preflight.check(plan.start, list(plan.left))
-    # Add the holds that must start again to the plan. That comes after the check, because the check settles which
-    # indexes of the Indexed Jobs are kept.
-    restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
-    plan.settle_refusal(chosen)  # a refusal stays the command's error only if no other chosen work starts
-    _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
+        # Try the plan on the API server, complete it, and print it.
+        preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
+        steps = preflight.check(plan.start, list(plan.left))
+        # Add the holds that must start again to the plan. That comes after the check, because the check settles
+        # which indexes of the Indexed Jobs are kept.
+        restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
+        plan.settle_refusal(chosen)  # a refusal stays the command's error only if no other chosen work starts
+        _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
 
-    # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
-    has_work = _has_work(plan, steps)
-    if not dry_run:
-        if has_work:
-            chosen_names = [job.name for job in chosen]
-            replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
-            replace.reopen(client, plan, timeout)
-        replace.create_jobs(api, saved, steps)
-        for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
-            saved.remove(job)
+        # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
+        has_work = _has_work(plan, steps)
+        if not dry_run:
+            if has_work:
+                chosen_names = [job.name for job in chosen]
+                replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
+                replace.reopen(client, plan, timeout)
+            replace.create_jobs(api, saved, steps)
+            for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
+                saved.remove(job)
 
     # Report the result.
     if has_work:

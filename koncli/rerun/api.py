@@ -1,17 +1,23 @@
-"""The requests of a rerun to the Kubernetes API. They go through kubectl, and so have the caller's own rights."""
+"""The requests of a rerun to the Kubernetes API. They go through kubectl, and so have the caller's own rights.
+
+kubectl starts once for each list of the whole namespace, and once as a proxy for all requests about single objects. So
+the number of its starts does not depend on the number of Jobs.
+"""
 
 from __future__ import annotations
 
 import json
 import re
 import time
-from tempfile import NamedTemporaryFile
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
+from urllib.parse import quote
 
 from koncli.cluster.kubectl import KubectlError, output_of
+from koncli.cluster.proxy import Proxy
 from koncli.rerun import kueue
 from koncli.rerun.ownership import Owned
-from konductor_core.errors import Denied, Unavailable, one_line
+from konductor_core.errors import Denied, KonductorError, Unavailable, one_line
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -24,9 +30,9 @@ ATTEMPTS: Final = 120
 PAUSE: Final = 0.5
 """Seconds between two attempts."""
 
-_PODS_PER_DELETION: Final = 500
-"""The most pods that one call of kubectl deletes."""
-_TRANSIENT_REASONS: Final = frozenset({"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests"})
+_TRANSIENT_REASONS: Final = frozenset(
+    {"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests", "Unauthorized"}
+)
 _NOT_SEARCHED: Final = frozenset(
     {
         "events",
@@ -57,35 +63,44 @@ class Rejected(Unavailable):
 class KubernetesApi:
     """Reads and changes one namespace through kubectl, in a `context` of kubeconfig or, without one, as the pod.
 
-    Methods raise `Forbidden`, `Rejected` and `Unavailable`.
+    Methods raise `Forbidden`, `Rejected` and `Unavailable`. The caller must call `close`.
     """
 
     def __init__(self, context: str, namespace: str, env: Mapping[str, str]) -> None:
         options = (f"--context={context}", "--request-timeout=60s") if context else ()
         self._kubectl = ("kubectl", *options)
-        self._namespace = f"--namespace={namespace}"
+        self._namespace = namespace
         self._env = env
+        self._proxy = Proxy(self._kubectl, namespace, env)
         self._jobs = f"/apis/batch/v1/namespaces/{namespace}/jobs"
         self._cron_jobs = f"/apis/batch/v1/namespaces/{namespace}/cronjobs"
         self._pods = f"/api/v1/namespaces/{namespace}/pods"
+        self._paths: dict[str, str] = {}
+        """The results of `_path_of` so far."""
+
+    def close(self) -> None:
+        """End the proxy, if it runs."""
+        self._proxy.close()
 
     def jobs(self) -> dict[str, Json]:
         """Return all Jobs by name."""
-        return {job["metadata"]["name"]: job for job in self._request("get", self._jobs)["items"]}
+        return {job["metadata"]["name"]: job for job in self._list(self._jobs)}
 
     def cron_jobs(self) -> dict[str, Json]:
         """Return all CronJobs by name."""
-        return {cron_job["metadata"]["name"]: cron_job for cron_job in self._request("get", self._cron_jobs)["items"]}
+        return {cron_job["metadata"]["name"]: cron_job for cron_job in self._list(self._cron_jobs)}
 
     def pods(self) -> list[Json]:
         """Return all pods."""
-        return list(self._request("get", self._pods)["items"])
+        return self._list(self._pods)
 
     def workloads(self, job_uid: str) -> list[Json]:
         """Return Kueue's Workloads of a Job; none without Kueue, or without the right to list them."""
-        selector = f"--selector={kueue.JOB_UID}={job_uid}"
-        text, is_listed = self._read_what_is_allowed("get", kueue.WORKLOADS, self._namespace, selector, "--output=json")
-        return list(json.loads(text)["items"]) if is_listed else []
+        selector = quote(f"{kueue.JOB_UID}={job_uid}", safe="")
+        with suppress(Forbidden, Rejected):
+            if path := self._path_of(kueue.WORKLOADS):
+                return list(self._request("GET", f"{path}?labelSelector={selector}")["items"])
+        return []
 
     def owned_objects(self) -> tuple[list[Owned], bool]:
         """Return the objects of all kinds that have owners, and whether each kind could be listed."""
@@ -96,7 +111,7 @@ class KubernetesApi:
         if not resources:
             return [], False
         rows, is_listed = self._read_what_is_allowed(
-            "get", ",".join(resources), self._namespace, f"--output={_OWNERS_OUTPUT}"
+            "get", ",".join(resources), f"--namespace={self._namespace}", f"--output={_OWNERS_OUTPUT}"
         )
         objects = []
         for group, kind, name, uid, owners in _OWNERS_ROW.findall(rows):
@@ -105,23 +120,19 @@ class KubernetesApi:
 
     def try_job(self, manifest: Json) -> None:
         """Create a Job in a dry run. That its name is taken is no error, because the server checks that last of all."""
-        self._request("create", f"{self._jobs}?dryRun=All", manifest, harmless=("AlreadyExists",))
+        self._request("POST", f"{self._jobs}?dryRun=All", manifest, harmless=("AlreadyExists",))
 
     def try_pod(self, manifest: Json) -> Json:
         """Create a pod in a dry run; return it as the webhooks have changed it."""
-        return self._request("create", f"{self._pods}?dryRun=All", manifest)
+        return self._request("POST", f"{self._pods}?dryRun=All", manifest)
 
     def delete_job(self, name: str, uid: str, *, dry_run: bool = False, with_owned: bool = False) -> None:
         """Delete a Job, unless another Job has taken its name. What it owns stays, except `with_owned`."""
-        policy = "Foreground" if with_owned else "Orphan"
-        options = {"preconditions": {"uid": uid}, "propagationPolicy": policy, "dryRun": ["All"] if dry_run else []}
-        self._request("delete", f"{self._jobs}/{name}", options, harmless=("NotFound", "Conflict"))
+        self._delete(f"{self._jobs}/{name}", uid, "Foreground" if with_owned else "Orphan", dry_run=dry_run)
 
-    def delete_pods(self, names: Sequence[str], *, dry_run: bool = False) -> None:
-        """Delete pods and nothing that they own."""
-        options = ("--cascade=orphan", "--wait=false", "--ignore-not-found", *_dry_run(dry_run=dry_run))
-        for first in range(0, len(names), _PODS_PER_DELETION):
-            self._run("delete", "pods", *names[first : first + _PODS_PER_DELETION], self._namespace, *options)
+    def delete_pod(self, name: str, uid: str, *, dry_run: bool = False) -> None:
+        """Delete a pod, unless another pod has taken its name. What it owns stays."""
+        self._delete(f"{self._pods}/{name}", uid, "Orphan", dry_run=dry_run)
 
     def await_deletion(self, name: str, uid: str) -> None:
         """Wait until a deleted Job is gone."""
@@ -136,7 +147,7 @@ class KubernetesApi:
         problem = Unavailable(f"job/{name} is deleted as soon as it is created", hint=_REPEAT_HINT)
         for _ in _attempts():
             try:
-                job = self._request("create", self._jobs, manifest, harmless=("AlreadyExists",))
+                job = self._request("POST", self._jobs, manifest, harmless=("AlreadyExists",))
             except Rejected as error:
                 # Try again only if a quota has refused the Job: it counts the deleted Job for a moment longer.
                 if "exceeded quota" not in error.message:
@@ -155,17 +166,22 @@ class KubernetesApi:
 
         A Job with a new uid still counts as the same object, because a rerun may have replaced it.
         """
-        fields = '--output=jsonpath={.metadata.uid}{"\\t"}{.metadata.resourceVersion}{"\\t"}{.metadata.ownerReferences}'
+        kind_path = self._path_of(dependent.resource)
+        if not kind_path:  # the kind was deleted with its objects
+            return
+        path = f"{kind_path}/{quote(dependent.name, safe='')}"
         for _ in _attempts():
-            row = self._run("get", dependent.id, self._namespace, fields, harmless=("NotFound",))
-            uid, version, owners = row.split("\t") if row else ("", "", "")
-            is_other_object = uid != dependent.uid and dependent.resource != "job.batch"
-            if not uid or is_other_object:
+            metadata = self._request("GET", path, harmless=("NotFound",)).get("metadata")
+            if not metadata:
                 return
-            metadata = {"resourceVersion": version, "ownerReferences": change(json.loads(owners or "[]"))}
-            patch = ("--type=merge", f"--patch={json.dumps({'metadata': metadata})}", *_dry_run(dry_run=dry_run))
-            # No output means that the object has changed or gone since it was read. The next attempt reads it again.
-            if self._run("patch", dependent.id, self._namespace, *patch, harmless=("Conflict", "NotFound")):
+            if metadata["uid"] != dependent.uid and dependent.resource != "job.batch":
+                return
+            owners = change(metadata.get("ownerReferences", []))
+            patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners}}
+            # No answer means that the object has changed or gone since it was read. The next attempt reads it again.
+            if self._request(
+                "PATCH", f"{path}?dryRun=All" if dry_run else path, patch, harmless=("Conflict", "NotFound")
+            ):
                 return
         raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_REPEAT_HINT)
 
@@ -175,35 +191,56 @@ class KubernetesApi:
         It lists Jobs instead of getting one, because the rerun has listed them before, and so is known to have that
         right.
         """
-        matches = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
+        matches = self._request("GET", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
         return next((job["metadata"]["uid"] for job in matches), "")
 
-    def _request(self, verb: str, path: str, body: Json | None = None, *, harmless: Sequence[str] = ()) -> Json:
-        """Send a request with `kubectl VERB --raw`, and return the answer, which is empty after a `harmless` error."""
-        with NamedTemporaryFile("w", encoding="utf-8") as file:  # not stdin, which a login plugin may need
-            json.dump(body, file)
-            file.flush()
-            body_options = () if body is None else ("-f", file.name)
-            answer = self._run(verb, "--raw", path, *body_options, harmless=harmless)
-        return dict(json.loads(answer or "{}"))
+    def _delete(self, path: str, uid: str, policy: str, *, dry_run: bool) -> None:
+        options = {"preconditions": {"uid": uid}, "propagationPolicy": policy, "dryRun": ["All"] if dry_run else []}
+        self._request("DELETE", path, options, harmless=("NotFound", "Conflict"))
 
-    def _run(self, *arguments: str, harmless: Sequence[str] = ()) -> str:
-        """Return the output of kubectl; nothing if the server rejects the request for one of the `harmless` reasons."""
+    def _path_of(self, resource: str) -> str:
+        """Return the path of the namespace's objects of a kind, or "" if the cluster lacks that kind.
+
+        `resource` is the kind in lower case or its plural, and its API group: `deployment.apps`, `configmaps`.
+        """
+        if resource not in self._paths:
+            self._paths[resource] = self._discover(resource)
+        return self._paths[resource]
+
+    def _discover(self, resource: str) -> str:
+        name, _, group_name = resource.partition(".")
+        version_paths = ["/api/v1"]
+        if group_name:
+            groups = [group for group in self._request("GET", "/apis")["groups"] if group["name"] == group_name]
+            # The preferred version comes first, but need not have each kind of its group.
+            version_paths = [f"/apis/{version['groupVersion']}" for group in groups for version in group["versions"]]
+        for version_path in version_paths:
+            for served in self._request("GET", version_path)["resources"]:
+                is_subresource = "/" in served["name"]
+                if name in {served["name"], served["kind"].lower()} and not is_subresource:
+                    return f"{version_path}/namespaces/{self._namespace}/{served['name']}"
+        return ""
+
+    def _list(self, path: str) -> list[Json]:
+        """Return the objects at a path, from a kubectl of its own.
+
+        A rerun begins with these lists. Unlike the proxy, this kubectl has the terminal, which a login plugin may need.
+        """
         try:
-            return output_of((*self._kubectl, *arguments), self._env)
+            answer = output_of((*self._kubectl, "get", "--raw", path), self._env)
         except KubectlError as error:
-            lines = (error.messages or str(error)).splitlines()
-        text = " ".join(line for line in lines if not line.startswith("Warning: "))
-        answer = re.search(r"Error from server(?: \((\w+)\))?|The .* is invalid", text)
-        reason = answer[1] if answer else None
-        if answer is None or reason in _TRANSIENT_REASONS:
-            raise Unavailable(one_line(text), hint=_REPEAT_HINT)
-        if reason in harmless:
-            return ""
-        if re.search(r'User ".*" cannot \w+ resource', text):
-            hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"
-            raise Forbidden(one_line(text), hint=hint)
-        raise Rejected(one_line(text), hint=_REPEAT_HINT)
+            raise _classified(error)[1] from None
+        return list(json.loads(answer)["items"])
+
+    def _request(self, method: str, path: str, body: Json | None = None, *, harmless: Sequence[str] = ()) -> Json:
+        """Send a request through the proxy, and return the answer, which is empty after a `harmless` reason."""
+        try:
+            return dict(json.loads(self._proxy.request(method, path, body)))
+        except KubectlError as error:
+            reason, failure = _classified(error)
+        if reason not in harmless:
+            raise failure
+        return {}
 
     def _read_what_is_allowed(self, *arguments: str) -> tuple[str, bool]:
         """Return what kubectl could read of many kinds, and whether that is all. Few users may list every kind."""
@@ -215,8 +252,18 @@ class KubernetesApi:
             return error.output, False
 
 
-def _dry_run(*, dry_run: bool) -> tuple[str, ...]:
-    return ("--dry-run=server",) if dry_run else ()
+def _classified(error: KubectlError) -> tuple[str, KonductorError]:
+    """Return the API server's reason for a failure, such as `NotFound` or "", and the error to raise."""
+    lines = (error.messages or str(error)).splitlines()
+    text = " ".join(line for line in lines if not line.startswith("Warning: "))
+    answer = re.search(r"Error from server(?: \((\w+)\))?", text)
+    reason = (answer[1] or "") if answer else ""
+    if answer is None or reason in _TRANSIENT_REASONS:
+        return reason, Unavailable(one_line(text), hint=_REPEAT_HINT)
+    if re.search(r'User ".*" cannot \w+ resource', text):
+        hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"
+        return reason, Forbidden(one_line(text), hint=hint)
+    return reason, Rejected(one_line(text), hint=_REPEAT_HINT)
 
 
 def _attempts() -> Iterator[None]:

@@ -190,7 +190,7 @@ class Preflight:
     def _may_delete_pods(self, job: PipelineJob) -> bool:
         """Return whether the caller may delete a Job's pods. Raises `Denied` if the successor would adopt them."""
         try:
-            self._api.delete_pods([job.pods[0].name], dry_run=True)
+            self._api.delete_pod(job.pods[0].name, job.pods[0].uid, dry_run=True)
         except (Forbidden, Rejected) as error:
             if job.spec.get("manualSelector"):
                 message = f"the new job/{job.name} would adopt the failed pods by its manualSelector: {error.message}"

@@ -10,9 +10,11 @@ that was interrupted anywhere, or that has lost a reply.
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from koncli.rerun.api import Forbidden, Rejected
 from koncli.rerun.ownership import with_job, without_owners
 from koncli.rerun.saved import SavedJob
 from koncli.rerun.state import keys_of
@@ -20,7 +22,7 @@ from konductor_core.flows.holds import start_again
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from koncli.rerun.api import KubernetesApi
     from koncli.rerun.jobs import PipelineJob
@@ -56,12 +58,15 @@ def delete_jobs(
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
         # Deleting with the policy Orphan is not enough: the garbage collector may not know a new kind or object yet.
         for dependent in step.dependents:
-            api.change_owners(dependent, partial(without_owners, uids=uids))
+            with _naming_refusal(step, f"cannot be removed from the owners of {dependent.id}"):
+                api.change_owners(dependent, partial(without_owners, uids=uids))
     for step in failed:
-        # A Job that has not ended would replace a deleted pod, and that pod would run beside the new Job.
-        if not step.job.is_abandoned:
-            api.delete_pods([pod.name for pod in step.pods])
-        api.delete_job(step.job.name, step.job.uid, with_owned=step.job.is_abandoned)
+        with _naming_refusal(step, "cannot be deleted"):
+            # A Job that has not ended would replace a deleted pod, and that pod would run beside the new Job.
+            if not step.job.is_abandoned:
+                for pod in step.pods:
+                    api.delete_pod(pod.name, pod.uid)
+            api.delete_job(step.job.name, step.job.uid, with_owned=step.job.is_abandoned)
     for step in failed:
         api.await_deletion(step.job.name, step.job.uid)
 
@@ -99,11 +104,26 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacemen
     # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
     steps = sorted(steps, key=lambda step: not step.job.uid)
     steps = _awaited_first(steps)
-    uids = [api.create_job(step.manifest) if step.manifest else step.job.uid for step in steps]
+    uids = []
+    for step in steps:
+        with _naming_refusal(step, "cannot be created"):
+            uids.append(api.create_job(step.manifest) if step.manifest else step.job.uid)
     for step, uid in zip(steps, uids, strict=True):
         for dependent in step.dependents:
-            api.change_owners(dependent, partial(with_job, dependent=dependent, job_name=step.job.name, job_uid=uid))
+            with _naming_refusal(step, f"cannot become the owner of {dependent.id}"):
+                api.change_owners(
+                    dependent, partial(with_job, dependent=dependent, job_name=step.job.name, job_uid=uid)
+                )
         saved.remove(step.job.name)
+
+
+@contextmanager
+def _naming_refusal(step: Replacement, problem: str) -> Iterator[None]:
+    """Put the Job's name and the `problem` before a refusal of the API server. That of a webhook may name no object."""
+    try:
+        yield
+    except (Forbidden, Rejected) as error:
+        raise type(error)(f"job/{step.job.name} {problem}: {error.message}", hint=error.hint) from None
 
 
 def _awaited_first(steps: Sequence[Replacement]) -> list[Replacement]:

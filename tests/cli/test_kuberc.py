@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import threading
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
@@ -66,10 +67,7 @@ class Api(BaseHTTPRequestHandler):
 
     def answer(self):
         self.server.requests.append((self.command, self.headers["Impersonate-User"]))
-        if self.command != "GET":  # kubectl sends the body in chunks, of which the last is empty
-            while self.rfile.readline() not in {b"0\r\n", b""}:
-                pass
-            self.rfile.readline()
+        self.rfile.read(int(self.headers["Content-Length"] or 0))
         self.send_response(200)
         self.end_headers()
         self.wfile.write(b'{"metadata": {"uid": "u"}, "items": []}')
@@ -86,6 +84,7 @@ def test_a_real_kubectl_sends_the_requests_and_still_reads_the_rest_of_the_prefe
     if "--kuberc" not in subprocess.check_output([kubectl, "options"], text=True):
         needs.skip("kubectl 1.34 or newer", "a newer kubectl on the path")
     defaults = USUAL | {"create": {"output": "yaml"}, "get": {"output": "wide", "as": "jane"}}
+    defaults["proxy"] = {"port": "8080", "api-prefix": "/k8s/", "reject-methods": "DELETE", "accept-hosts": "^x$"}
     env = {"PATH": str(kubectl.parent), "HOME": home_with(tmp_path, defaults)}
     with HTTPServer(("127.0.0.1", 0), Api) as server:
         server.requests = []
@@ -95,9 +94,9 @@ def test_a_real_kubectl_sends_the_requests_and_still_reads_the_rest_of_the_prefe
         threading.Thread(target=server.serve_forever).start()
         try:
             assert Cluster("dev", env, 60_000).installation() == "u"
-            api = KubernetesApi("dev", "etl", env)
-            api.delete_job("load", "u")
-            assert api.create_job({"metadata": {"name": "load"}}) == "u"
+            with closing(KubernetesApi("dev", "etl", env)) as api:
+                api.delete_job("load", "u")
+                assert api.create_job({"metadata": {"name": "load"}}) == "u"
         finally:
             server.shutdown()
     assert server.requests == [("GET", "jane"), ("DELETE", None), ("POST", None)]

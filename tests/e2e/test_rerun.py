@@ -1,7 +1,9 @@
 """`koncli rerun` with Kubernetes' garbage collector, admission and RBAC."""
 
 import json
+import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -83,6 +85,27 @@ def test_what_a_job_owns_survives_its_rerun(namespace, tmp_path, monkeypatch, is
         soon(lambda: not namespace.there(failed_pod), "the failed pod is gone")
     else:
         assert owners == [[], [metadata(namespace, failed_pod)["uid"]]]
+
+
+def test_a_rerun_of_many_jobs_starts_kubectl_as_often_as_a_rerun_of_one(namespace, tmp_path, monkeypatch):
+    names = [f"step-{number}" for number in range(4)]
+    namespace.apply(job("alone", "exit 1", {"run": "one"}), *(job(name, "exit 1", {"run": "many"}) for name in names))
+    ends(namespace, "Failed", "alone", *names)
+    namespace.apply(*(config_map(name, namespace.get(f"job/{name}")) for name in names))
+    old_uids = {metadata(namespace, f"job/{name}")["uid"] for name in names}
+    (tmp_path / "kubectl").write_text(f'#!/bin/sh\necho >> {tmp_path}/starts\nexec {shutil.which("kubectl")} "$@"\n')
+    (tmp_path / "kubectl").chmod(0o755)
+    starts = []
+    for run in ("one", "many"):
+        with monkeypatch.context() as patch:
+            patch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+            done = rerun(namespace, "--run", run)
+        assert done.returncode == 0, done.stderr
+        starts.append(len((tmp_path / "starts").read_text().splitlines()) - sum(starts))
+    assert starts[0] == starts[1]
+    new_uids = [metadata(namespace, f"job/{name}")["uid"] for name in names]
+    assert old_uids.isdisjoint(new_uids)
+    assert [metadata(namespace, f"configmap/{name}")["ownerReferences"][0]["uid"] for name in names] == new_uids
 
 
 def test_a_job_whose_pods_would_be_refused_is_not_deleted(namespace):

@@ -3,6 +3,7 @@
 import json
 import uuid
 from pathlib import Path
+from urllib.parse import parse_qsl
 
 from koncli.app import App
 from koncli.cluster.kubectl import KubectlError
@@ -12,6 +13,13 @@ from tests.cli.rerun.given import body_of
 
 LATER = 10**9
 """Jobs are created and end after the barriers of a test have begun."""
+KINDS = {
+    "/api/v1": {"configmaps": "ConfigMap", "persistentvolumeclaims": "PersistentVolumeClaim", "pods": "Pod"},
+    "/apis/batch/v1": {"cronjobs": "CronJob", "jobs/status": "Job", "jobs": "Job"},
+    "/apis/kueue.x-k8s.io/v1beta2": {"topologies": "Topology"},
+    "/apis/kueue.x-k8s.io/v1beta1": {"workloads": "Workload"},
+}
+"""What the API server's discovery lists."""
 
 
 def forbidden(*requests):
@@ -24,12 +32,13 @@ class Cluster:
     """`refuse` returns the error for a request, if any. `objects` are those of other kinds, by `kind/name`.
 
     `interruption` is the number of the change at which the connection breaks, and whether that change is made.
+    `starts` counts the starts of kubectl.
     """
 
     def __init__(self, k, env):
         self.k, self.env = k, env
         self.jobs, self.cronjobs, self.pods, self.objects = {}, {}, {}, {}
-        self.workloads = {}
+        self.workloads, self.starts, self._proxy_runs = {}, 0, False
         self.created, self.changes, self.deleted_uids = [], 0, set()
         self.refuse, self.interruption, self.webhook_acts = forbidden(), None, True
 
@@ -66,50 +75,86 @@ class Cluster:
             rerun.callback.__wrapped__(app, subject, scheduled, None, **flags)
         finally:
             app.close()
+            assert not self._proxy_runs
         return sorted(self.created)
 
     def kubectl(self, command, _env, **_):
+        self.starts += 1
         _, verb, *words = command
-        options = dict(word.partition("=")[::2] for word in words if word.startswith("--"))
-        if "--raw" in options:
-            body = json.loads(Path(words[-1]).read_bytes()) if "-f" in words else {}
-            resource, _, name = words[1].partition("?")[0].partition("/etl/")[2].partition("/")
-            name = name or words[1].partition("metadata.name%3D")[2]
-            is_dry = "dryRun" in words[1] or body.get("dryRun")
-            return json.dumps(self._raw(verb, resource, name, body, is_dry=is_dry))
-        if verb == "api-resources":
-            return "configmaps\nevents\n"
-        if words[0] == "workloads.kueue.x-k8s.io":
-            self._check("list workloads")
-            workload = self.workloads.get(options["--selector"].partition("=")[2])
-            return json.dumps({"items": [workload] if workload else []})
-        if verb == "delete":
-            self._check("delete pods")
-            names = [word for word in words[1:] if not word.startswith("--")]
-            if "--dry-run" not in options:
-                self._change(lambda: self._delete(self.pods, names, orphan=options["--cascade"] == "orphan"))
-            return ""
-        return self._list() if "/" not in words[0] else self._object(verb, words[0], options)
+        if "--raw" in words:
+            resource = words[1].partition("/etl/")[2]
+            self._check(f"{verb} {resource}")
+            return json.dumps({"items": list(getattr(self, resource).values())})
+        return "configmaps\nevents\n" if verb == "api-resources" else self._list()
 
-    def _raw(self, verb, resource, name, body, *, is_dry):
-        self._check(f"{verb} {resource}")
-        if verb == "get":
-            return {"items": [body for own, body in getattr(self, resource).items() if name in {"", own}]}
+    def request(self, method, url, body=None):
+        """Answer like `Proxy.request`."""
+        self.starts += not self._proxy_runs
+        self._proxy_runs = True
+        path, _, query = url.partition("?")
+        version, _, rest = path.partition("/namespaces/etl/")
+        resource, _, name = rest.partition("/")
+        options = dict(parse_qsl(query))
+        # The API server ignores the query of a deletion that has a body.
+        is_dry = bool(body["dryRun"] if method == "DELETE" else options.get("dryRun"))
+        if not rest:
+            answer = self._discovery(path)
+        elif method == "POST":
+            answer = self._create(resource, body, is_dry=is_dry)
+        elif method == "DELETE":
+            answer = self._delete_one(resource, name, body, is_dry=is_dry)
+        elif name:
+            kind = ".".join([KINDS[version][resource].lower(), *version.split("/")[2:-1]])
+            answer = self._object(method.lower(), f"{kind}/{name}", body, is_dry=is_dry)
+        else:
+            answer = self._select(resource, options)
+        return json.dumps(answer)
+
+    def close(self):
+        self._proxy_runs = False
+
+    def _discovery(self, path):
+        if path in KINDS:
+            return {"resources": [{"name": name, "kind": kind} for name, kind in KINDS[path].items()]}
+        assert path == "/apis"
+        groups = {}
+        for version in (known.removeprefix("/apis/") for known in KINDS if known != "/api/v1"):
+            groups.setdefault(version.partition("/")[0], []).append({"groupVersion": version})
+        return {"groups": [{"name": name, "versions": versions} for name, versions in groups.items()]}
+
+    def _select(self, resource, options):
+        if resource == "workloads":
+            self._check("list workloads")
+            found = self.workloads.get(options["labelSelector"].removeprefix("kueue.x-k8s.io/job-uid="))
+        else:
+            self._check("get jobs")
+            found = self.jobs.get(options["fieldSelector"].removeprefix("metadata.name="))
+        return {"items": [found] if found else []}
+
+    def _create(self, resource, body, *, is_dry):
+        self._check(f"create {resource}")
         if resource == "pods":
             assert is_dry
             is_done = self.webhook_acts and DONE_INDEXES in body["metadata"]["annotations"]
             return {"spec": {"containers": [{"name": "konductor-done-before"}]}} if is_done else body
-        if verb == "create" and body["metadata"]["name"] in self.jobs:
-            raise KubectlError("Warning: a field is deprecated\nError from server (AlreadyExists): it exists")
+        if body["metadata"]["name"] in self.jobs:
+            raise KubectlError("Error from server (AlreadyExists): it exists")
         if is_dry:
-            return {}
-        if verb == "delete":
-            assert body["preconditions"] == {"uid": self.jobs[name]["metadata"]["uid"]}
-            self._change(lambda: self._delete(self.jobs, [name], orphan=body["propagationPolicy"] == "Orphan"))
-            return {}
+            return body
         self._change(lambda: self.add(outcome="", spec=body["spec"], **body["metadata"]))
         self.created.append(body["metadata"]["name"])
         return self.jobs[body["metadata"]["name"]]
+
+    def _delete_one(self, resource, name, options, *, is_dry):
+        self._check(f"delete {resource}")
+        store = getattr(self, resource)
+        if name not in store:
+            raise KubectlError("Error from server (NotFound): no such object")
+        if options["preconditions"]["uid"] != store[name]["metadata"]["uid"]:
+            raise KubectlError("Error from server (Conflict): the UID in the precondition does not match")
+        if not is_dry:
+            self._change(lambda: self._delete(store, [name], orphan=options["propagationPolicy"] == "Orphan"))
+        return {"kind": "Status", "status": "Success"}
 
     def _list(self):
         self._check("list objects")
@@ -121,14 +166,14 @@ class Cluster:
             rows.append("\t".join((f"{group}/v1".lstrip("/"), kind.title(), name, body["metadata"]["uid"], owners)))
         return "\n".join(rows)
 
-    def _object(self, verb, name, options):
+    def _object(self, verb, name, patch, *, is_dry):
         self._check(f"{verb} objects")
         if name not in self._all():
             raise KubectlError("Error from server (NotFound): no such object")
         metadata = self._all()[name]["metadata"]
-        if verb == "patch" and "--dry-run" not in options:
-            self._change(lambda: metadata.update(json.loads(options["--patch"])["metadata"]))
-        return f"{metadata['uid']}\t1\t{json.dumps(metadata.get('ownerReferences', []))}"
+        if verb == "patch" and not is_dry:
+            self._change(lambda: metadata.update(patch["metadata"]))
+        return {"metadata": {**metadata, "resourceVersion": "1"}}
 
     def _all(self):
         jobs = {f"job.batch/{name}": job for name, job in self.jobs.items()}

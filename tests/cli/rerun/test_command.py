@@ -97,7 +97,7 @@ def test_a_job_that_owns_another_failed_job_owns_its_successor(cluster):
 
 
 @pytest.mark.parametrize("reply_is_lost", [False, True])
-@pytest.mark.parametrize("change", range(1, 13))
+@pytest.mark.parametrize("change", range(1, 14))
 def test_a_repair_that_is_interrupted_at_any_change_continues(cluster, tmp_path, change, reply_is_lost):
     with_dependents(cluster)
     cluster.interruption = change, reply_is_lost
@@ -107,6 +107,50 @@ def test_a_repair_that_is_interrupted_at_any_change_continues(cluster, tmp_path,
     cluster.rerun("job/extract")
     assert is_repaired(cluster)
     assert list((tmp_path / ".local").rglob("*.json")) == []
+
+
+@pytest.mark.parametrize("flags", [{}, {"dry_run": True}, {"from_start": True}], ids=str)
+def test_kubectl_starts_six_times_however_many_jobs_there_are(cluster, flags):
+    for number in range(30):
+        name = f"step-{number}"
+        cluster.add(name, "Failed", spec_of(wait_for=f"job/step-{number - 1}" if number else "job/extract"))
+        cluster.add_pod(name, given.pod_of(name=f"{name}-x"))
+        cluster.add_object(f"configmap/{name}", cluster.jobs[name])
+    created = cluster.rerun(run="monday", **flags)
+    assert (cluster.starts, len(created) >= 30) == (6, "dry_run" not in flags)
+
+
+def test_a_job_that_has_taken_the_name_of_a_failed_one_is_not_deleted(cluster):
+    successors = []
+
+    def replace_before_the_deletion(request):
+        if request == "delete jobs" and cluster.saved("unrelated").exists():
+            successors.append(cluster.add("unrelated", "", spec_of()))
+
+    cluster.refuse = replace_before_the_deletion
+    assert cluster.rerun("job/unrelated") == []
+    assert [cluster.jobs["unrelated"]] == successors
+
+
+@pytest.mark.parametrize(
+    "refused, message",
+    [
+        ("patch objects", "job/extract cannot be removed from the owners of configmap/input: "),
+        ("delete pods", "job/extract cannot be deleted: "),
+        ("delete jobs", "job/extract cannot be deleted: "),
+        ("create jobs", "job/extract cannot be created: "),
+    ],
+)
+def test_a_refusal_after_the_dry_run_names_the_job_and_creates_none_of_its_waiters(cluster, refused, message):
+    with_dependents(cluster)
+    denial = 'Error from server: admission webhook "policy" denied the request'
+    cluster.refuse = lambda request: request == refused and cluster.saved("extract").exists() and denial
+    with pytest.raises(Unavailable, match=message + denial):
+        cluster.rerun("job/extract")
+    assert cluster.created == []
+    cluster.refuse = forbidden()
+    cluster.rerun("job/extract")
+    assert is_repaired(cluster)
 
 
 def test_an_interrupted_repair_continues_after_its_first_job_has_come_and_gone(cluster):
