@@ -13,14 +13,24 @@ import redis
 from konductor_core.drivers.tls import SharedContext, context, files_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
     from konductor_core.drivers.credentials import Credentials
     from konductor_core.flows.protocol.steps import Words
     from konductor_core.settings.config import Route, Settings
     from konductor_core.settings.redis_url import RedisUrl
 
-__all__ = ["FIXED", "Address", "Options", "Remap", "Target", "certified_name", "options_of", "packed"]
+__all__ = [
+    "FIXED",
+    "Address",
+    "Options",
+    "Remap",
+    "Target",
+    "certified_name",
+    "options_of",
+    "packed",
+    "packed_together",
+]
 
 type Address = tuple[str, int]
 """Host and port."""
@@ -133,6 +143,11 @@ def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> O
 def certified_name(host: str) -> str:
     """Return the name that the certificate of a host has. That of `fe80::1%eth0` is fe80::1."""
     return host.partition("%")[0]
+
+
+def packed_together(connection: Any, commands: Iterable[Words]) -> Any:  # noqa: ANN401 - redis-py's
+    """Return several commands, encoded as one piece. redis-py would send each piece in a packet of its own."""
+    return (b"".join([piece for command in commands for piece in packed(connection, command)]),)
 
 
 def packed(connection: Any, command: Words) -> Any:  # noqa: ANN401 - redis-py's, for threads or asyncio

@@ -46,6 +46,8 @@ class _Link:
     doomed: Loss | None = None
     """Fault to apply to the next reply."""
     stranded: bool = False
+    awaits_reply: bool = False
+    """True from a request until the first bytes of a reply."""
     flowing: asyncio.Event = field(default_factory=asyncio.Event)
 
     def cut(self) -> None:
@@ -76,6 +78,8 @@ class Proxy:
         self._links: set[_Link] = set()
         self._losses: dict[bytes, list[Loss]] = {}
         self._seen: Counter[bytes] = Counter()
+        self.round_trips = 0
+        """How often a client has sent something on a connection where no reply was due, of all clients together."""
         self._delay = 0.0
         self._storm: tuple[random.Random, tuple[float, ...]] | None = None
         self._frozen = False
@@ -224,6 +228,8 @@ class Proxy:
                     await passes(link, data)
 
     async def _forward(self, link: _Link, data: bytes) -> None:
+        self.round_trips += not link.awaits_reply
+        link.awaits_reply = True
         for match, losses in self._losses.items():
             if match in data:
                 self._seen[match] += 1
@@ -232,6 +238,7 @@ class Proxy:
         link.server.write(data)
 
     async def _reply(self, link: _Link, data: bytes) -> None:
+        link.awaits_reply = False
         # A script that the server does not know yet has not been executed.
         loss, link.doomed = (None if data.startswith(b"-NOSCRIPT") else link.doomed), None
         delay = self._delay

@@ -17,10 +17,11 @@ from konductor_core.drivers._async.routing import servers_of
 from konductor_core.drivers._async.waits import AsyncSession
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncLocal, call_back, check_callback, finish, sleep
 from konductor_core.drivers.failures import is_full, is_moving
+from konductor_core.drivers.pipelines import pipelines_of
 from konductor_core.drivers.retries import RetryBudget, call_timeout
 from konductor_core.drivers.topology.deployment import Deployment
-from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
+from konductor_core.errors import KonductorError, Unavailable, Unreadable
+from konductor_core.flows.protocol.steps import NO_FAILOVER, Answer, Batch, Call, Clock, Command, Report, Undo, Warn
 from konductor_core.flows.protocol.unreadable import MISREAD, refuse_misread
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
@@ -33,7 +34,8 @@ if TYPE_CHECKING:
     from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag
     from konductor_core.drivers.clients import ClientDescription
     from konductor_core.drivers.credentials import CredentialProvider
-    from konductor_core.flows.protocol.steps import Answer, Flow, Notify
+    from konductor_core.drivers.pipelines import Pipeline
+    from konductor_core.flows.protocol.steps import Flow, Notify
     from konductor_core.settings.config import Settings
 
 __all__ = ["AsyncDriver"]
@@ -143,9 +145,11 @@ class AsyncDriver:
                     failure = error
 
     async def _perform(self, step: Any, cleanup: _Cleanup, stop: AsyncFlag | None) -> Any:  # noqa: ANN401 - any step and its result
-        """Perform a plain command, or a step that waits, and return its result."""
+        """Perform a plain command, a batch, or a step that waits, and return its result."""
         if type(step) is Command:
             return (await self.call(step)).reply
+        if type(step) is Batch:
+            return await self._perform_batch(step)
         cleanup.session = cleanup.session or AsyncSession(
             self.servers, self.call_timeout, stop, call=self.call, may_merge=not self.has_held
         )
@@ -154,6 +158,38 @@ class AsyncDriver:
         except RedisError as error:
             reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise self.failure(error) from None
+
+    async def _perform_batch(self, batch: Batch) -> list[Any]:
+        """Perform the pipelines of a batch one after the other, and return the result or the error of each step."""
+        results: dict[int, Any] = {}
+        outage: KonductorError | None = None
+        for pipeline in pipelines_of(batch.steps):
+            sent = boottime()
+            outage = await self._complete(pipeline)
+            received = boottime()
+            for position, reply in pipeline.replies.items():
+                if isinstance(reply, RedisError):
+                    results[position] = self.failure(reply)
+                elif isinstance(reply, KonductorError) or type(batch.steps[position]) is Command:
+                    results[position] = reply
+                else:
+                    results[position] = Answer(sent, reply, 0, received)
+            if outage:  # each further pipeline would wait for a call timeout of its own
+                break
+        return [results.get(position, outage) for position in range(len(batch.steps))]
+
+    async def _complete(self, pipeline: Pipeline) -> KonductorError | None:
+        """Get a reply to each step of a pipeline. Return the error that has prevented that, if any."""
+        while pipeline.unanswered:
+            try:
+                await self.call(pipeline)
+            except KonductorError as error:
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
+                if not isinstance(error, Unreadable):
+                    return error
+                # The next reply was too long, and has ended the connection. The steps behind it are not to blame.
+                pipeline.settle(min(pipeline.unanswered), error)
+        return None
 
     async def _abort(self, cleanup: _Cleanup, error: BaseException) -> None:
         """Close the flow's connection, and perform the `Undo` steps that are still left."""
@@ -173,8 +209,8 @@ class AsyncDriver:
                 reraise_interruption(failure)  # do not swallow what a signal handler has raised
             cleanup.undos = cleanup.undos[:-1]
 
-    async def call(self, step: Call | Command, share: float = 1.0) -> Answer:
-        """Call a function or run a plain command, within a `share` of the call timeout. Raises `KonductorError`."""
+    async def call(self, step: Call | Command | Pipeline, share: float = 1.0) -> Answer:
+        """Perform a call, command or pipeline within a `share` of the call timeout. Raises `KonductorError`."""
         servers = self._local.get()
         began = boottime()
         seconds = self.call_timeout * share
@@ -194,7 +230,9 @@ class AsyncDriver:
                 until = max(until, began + min(servers.failover_timeout, step.seconds))
             return await self._retry(step, until, server, error)
 
-    async def _retry(self, step: Call | Command, until: float, server: AsyncServer | None, error: RedisError) -> Answer:
+    async def _retry(
+        self, step: Call | Command | Pipeline, until: float, server: AsyncServer | None, error: RedisError
+    ) -> Answer:
         """Repeat a step that has failed with `error`: at the server that a MOVED names, or else after a backoff.
 
         `server` is the one that failed, or None if none was found. Raises `KonductorError` when no retry is left.

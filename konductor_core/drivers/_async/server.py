@@ -1,18 +1,19 @@
-"""Run steps on one server: FCALL and plain commands on the connections of a pool."""
+"""Run steps on one server: FCALL, plain commands and pipelines of them, on the connections of a pool."""
 
 from __future__ import annotations
 
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
+from redis.exceptions import MovedError, OutOfMemoryError, RedisError, ResponseError
 
 from konductor_core.drivers._async.call_limiter import AsyncCallLimiter
 from konductor_core.drivers._async.multiplexer import AsyncWaitMultiplexer
 from konductor_core.drivers._async.replicas import AsyncReplicaWait
 from konductor_core.drivers._async.survey import GRANTING, AsyncSurvey
 from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscriptions
-from konductor_core.drivers.failures import is_demoted, is_full, is_loaded_already, lacks_functions
+from konductor_core.drivers.failures import is_demoted, is_full, is_lasting_refusal, is_loaded_already, lacks_functions
+from konductor_core.drivers.pipelines import Pipeline
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
@@ -21,7 +22,7 @@ from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import is_interruption, reraise_interruption, tolerate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from konductor_core.drivers._async.pool import AsyncConnectionPool
     from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
@@ -47,8 +48,8 @@ class AsyncServer:
         self.multiplexer = AsyncWaitMultiplexer(pool, self._call_limiter)
         self._probed_at = boottime()
 
-    async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
-        """Run a step by the deadline `until`, and return its answer.
+    async def perform(self, step: Call | Command | Pipeline, until: float = inf, *, has_retry: bool = False) -> Answer:
+        """Run a step by the deadline `until`, and return its answer. A pipeline keeps its replies itself.
 
         With `has_retry`, wait only part of the time on an idle connection. If that is dead, the caller can still retry.
         """
@@ -98,17 +99,21 @@ class AsyncServer:
             await self.perform(step, boottime() + timeout)
 
     async def _perform(
-        self, connection: AsyncConnection, step: Call | Command, until: float, *, is_reused: bool = False
+        self, connection: AsyncConnection, step: Call | Command | Pipeline, until: float, *, is_reused: bool = False
     ) -> Answer:
         """Run a step on a borrowed connection, and then return that to the pool or close it."""
         pool = self.pool
         sent = boottime()
         try:
-            try:
-                reply = await connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
-            except ResponseError as error:
-                reraise_interruption(error)  # do not swallow what a signal handler has raised
-                reply = await self._repair(connection, step, error, until)
+            if isinstance(step, Pipeline):
+                await self._send_pipeline(connection, step, until, is_reused=is_reused)
+                reply: Any = []
+            else:
+                try:
+                    reply = await connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
+                except ResponseError as error:
+                    reraise_interruption(error)  # do not swallow what a signal handler has raised
+                    reply = await self._repair(connection, step, error, until)
             acks = wanted_acks = 0
             eviction = self._survey.eviction
             if type(step) is Call and (step.replicas or step.function in GRANTING):
@@ -136,19 +141,80 @@ class AsyncServer:
         """Repeat a call that was refused for lack of functions or of memory, and return its reply.
 
         Raises `error` if it has another cause.
-
-        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them.
-        At `maxmemory`, it refuses functions that need memory. Their twins, with the suffix `AT_MAXMEMORY`, do what they
-        can without more.
         """
-        if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
-            step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
-        elif isinstance(step, Call) and lacks_functions(error):
-            try:
-                await connection.exchange(("FUNCTION", "LOAD", read_source()), self.pool.timeout(until))
-            except ResponseError as refusal:
-                if not is_loaded_already(refusal):  # by another client
-                    raise
-        else:
+        second_try = _second_try(step, error)
+        if second_try is None:
             raise error
-        return await connection.exchange(step.words, self.pool.timeout(until))
+        if lacks_functions(error):
+            await self._load_functions(connection, until)
+        return await connection.exchange(second_try.words, self.pool.timeout(until))
+
+    async def _load_functions(self, connection: AsyncConnection, until: float) -> None:
+        try:
+            await connection.exchange(("FUNCTION", "LOAD", read_source()), self.pool.timeout(until))
+        except ResponseError as refusal:
+            if not is_loaded_already(refusal):  # by another client
+                raise
+
+    async def _send_pipeline(
+        self, connection: AsyncConnection, pipeline: Pipeline, until: float, *, is_reused: bool
+    ) -> None:
+        """Send the unanswered steps of a pipeline, and record their replies and their lasting refusals.
+
+        Raises any other refusal, such as MOVED or READONLY, so that the driver retries the steps that it concerns.
+        """
+        steps = pipeline.unanswered.copy()
+        refusals = await self._exchange_all(connection, pipeline, steps, until, is_reused=is_reused)
+
+        # Repair what `_repair` does for a single call.
+        second_tries = {}
+        for position, refusal in refusals.items():
+            if second_try := _second_try(steps[position], refusal):
+                second_tries[position] = second_try
+        if any(lacks_functions(refusals[position]) for position in second_tries):
+            await self._load_functions(connection, until)
+        if second_tries:
+            refusals |= await self._exchange_all(connection, pipeline, second_tries, until)
+
+        for position in list(pipeline.unanswered):
+            refusal = refusals[position]
+            if is_lasting_refusal(refusal) and not isinstance(refusal, MovedError):
+                pipeline.settle(position, refusal)
+        if pipeline.unanswered:
+            raise refusals[min(pipeline.unanswered)]
+
+    async def _exchange_all(
+        self,
+        connection: AsyncConnection,
+        pipeline: Pipeline,
+        steps: Mapping[int, Call | Command],
+        until: float,
+        *,
+        is_reused: bool = False,
+    ) -> dict[int, ResponseError]:
+        """Send some steps of a pipeline, and record each reply as it comes. Return the refusals, by position."""
+        timeout = self.pool.timeout(until, is_reused=is_reused)
+        await connection.send_all([step.words for step in steps.values()], timeout)
+        refusals = {}
+        for position in steps:
+            try:
+                pipeline.settle(position, await connection.read(timeout))
+            except ResponseError as refusal:
+                reraise_interruption(refusal)  # do not swallow what a signal handler has raised
+                refusals[position] = refusal
+            timeout = self.pool.timeout(until)
+        return refusals
+
+
+def _second_try(step: Call | Command, refusal: ResponseError) -> Call | None:
+    """Return the call to make after a refusal for lack of functions or of memory, and None after any other.
+
+    A server lacks the functions if it is new, was restarted without its data, or has only other versions of them.
+    At `maxmemory`, it refuses functions that need memory. Their twins, with the suffix `AT_MAXMEMORY`, do what they
+    can without more.
+    """
+    if not isinstance(step, Call):
+        return None
+    if isinstance(refusal, OutOfMemoryError):
+        return Call(step.function + AT_MAXMEMORY, step.key, step.args)
+    return step if lacks_functions(refusal) else None

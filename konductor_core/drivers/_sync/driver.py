@@ -17,11 +17,12 @@ from redis.exceptions import MovedError, RedisError
 from konductor_core.drivers._sync.routing import servers_of
 from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_full, is_moving
+from konductor_core.drivers.pipelines import pipelines_of
 from konductor_core.drivers.retries import RetryBudget, call_timeout
 from konductor_core.drivers.thread_runtime.runtime import Local, call_back, check_callback, finish, sleep
 from konductor_core.drivers.topology.deployment import Deployment
-from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
+from konductor_core.errors import KonductorError, Unavailable, Unreadable
+from konductor_core.flows.protocol.steps import NO_FAILOVER, Answer, Batch, Call, Clock, Command, Report, Undo, Warn
 from konductor_core.flows.protocol.unreadable import MISREAD, refuse_misread
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
@@ -33,8 +34,9 @@ if TYPE_CHECKING:
     from konductor_core.drivers._sync.server import Server
     from konductor_core.drivers.clients import ClientDescription
     from konductor_core.drivers.credentials import CredentialProvider
+    from konductor_core.drivers.pipelines import Pipeline
     from konductor_core.drivers.thread_runtime.runtime import Flag
-    from konductor_core.flows.protocol.steps import Answer, Flow, Notify
+    from konductor_core.flows.protocol.steps import Flow, Notify
     from konductor_core.settings.config import Settings
 
 __all__ = ["Driver"]
@@ -144,9 +146,11 @@ class Driver:
                     failure = error
 
     def _perform(self, step: Any, cleanup: _Cleanup, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
-        """Perform a plain command, or a step that waits, and return its result."""
+        """Perform a plain command, a batch, or a step that waits, and return its result."""
         if type(step) is Command:
             return (self.call(step)).reply
+        if type(step) is Batch:
+            return self._perform_batch(step)
         cleanup.session = cleanup.session or Session(
             self.servers, self.call_timeout, stop, call=self.call, may_merge=not self.has_held
         )
@@ -155,6 +159,38 @@ class Driver:
         except RedisError as error:
             reraise_interruption(error)  # do not swallow what a signal handler has raised
             raise self.failure(error) from None
+
+    def _perform_batch(self, batch: Batch) -> list[Any]:
+        """Perform the pipelines of a batch one after the other, and return the result or the error of each step."""
+        results: dict[int, Any] = {}
+        outage: KonductorError | None = None
+        for pipeline in pipelines_of(batch.steps):
+            sent = boottime()
+            outage = self._complete(pipeline)
+            received = boottime()
+            for position, reply in pipeline.replies.items():
+                if isinstance(reply, RedisError):
+                    results[position] = self.failure(reply)
+                elif isinstance(reply, KonductorError) or type(batch.steps[position]) is Command:
+                    results[position] = reply
+                else:
+                    results[position] = Answer(sent, reply, 0, received)
+            if outage:  # each further pipeline would wait for a call timeout of its own
+                break
+        return [results.get(position, outage) for position in range(len(batch.steps))]
+
+    def _complete(self, pipeline: Pipeline) -> KonductorError | None:
+        """Get a reply to each step of a pipeline. Return the error that has prevented that, if any."""
+        while pipeline.unanswered:
+            try:
+                self.call(pipeline)
+            except KonductorError as error:
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
+                if not isinstance(error, Unreadable):
+                    return error
+                # The next reply was too long, and has ended the connection. The steps behind it are not to blame.
+                pipeline.settle(min(pipeline.unanswered), error)
+        return None
 
     def _abort(self, cleanup: _Cleanup, error: BaseException) -> None:
         """Close the flow's connection, and perform the `Undo` steps that are still left."""
@@ -174,8 +210,8 @@ class Driver:
                 reraise_interruption(failure)  # do not swallow what a signal handler has raised
             cleanup.undos = cleanup.undos[:-1]
 
-    def call(self, step: Call | Command, share: float = 1.0) -> Answer:
-        """Call a function or run a plain command, within a `share` of the call timeout. Raises `KonductorError`."""
+    def call(self, step: Call | Command | Pipeline, share: float = 1.0) -> Answer:
+        """Perform a call, command or pipeline within a `share` of the call timeout. Raises `KonductorError`."""
         servers = self._local.get()
         began = boottime()
         seconds = self.call_timeout * share
@@ -195,7 +231,7 @@ class Driver:
                 until = max(until, began + min(servers.failover_timeout, step.seconds))
             return self._retry(step, until, server, error)
 
-    def _retry(self, step: Call | Command, until: float, server: Server | None, error: RedisError) -> Answer:
+    def _retry(self, step: Call | Command | Pipeline, until: float, server: Server | None, error: RedisError) -> Answer:
         """Repeat a step that has failed with `error`: at the server that a MOVED names, or else after a backoff.
 
         `server` is the one that failed, or None if none was found. Raises `KonductorError` when no retry is left.

@@ -11,12 +11,12 @@ import redis.asyncio
 from konductor_core.drivers.asyncio_runtime.runtime import at_most
 from konductor_core.drivers.copied_tls import relax_for_asyncio
 from konductor_core.drivers.failures import ENDED, IO_ERRORS, TooLongError, is_unsupported, normalized
-from konductor_core.drivers.options import certified_name, packed
+from konductor_core.drivers.options import certified_name, packed, packed_together
 from konductor_core.drivers.topology.pools import Pooled
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
     from konductor_core.drivers.options import Options, Target
     from konductor_core.flows.protocol.steps import Words
@@ -125,10 +125,21 @@ class AsyncConnection(Pooled):
 
     async def send(self, command: Words) -> None:
         """Send a command. This suspends the task only if the connection is broken or clogged."""
+        await self._write(packed(self._redis, command))
+
+    async def send_all(self, commands: Iterable[Words], seconds: float) -> None:
+        """Send several commands at once, within `seconds`. `read` then returns their replies in order."""
+        try:
+            async with at_most(seconds):
+                await self._write(packed_together(self._redis, commands))
+        except IO_ERRORS as error:
+            raise normalized(error, self.target) from None
+
+    async def _write(self, data: object) -> None:
         if self._ended:
             raise redis.ConnectionError(ENDED)
         try:
-            await self._redis.send_packed_command(packed(self._redis, command), check_health=False)
+            await self._redis.send_packed_command(data, check_health=False)
         except redis.RedisError as error:
             self._ended = True
             raise normalized(error, self.target, is_new=self._is_new) from None

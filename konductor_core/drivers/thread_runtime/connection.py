@@ -12,13 +12,14 @@ from redis._parsers import _RESP3Parser
 
 from konductor_core.drivers.copied_tls import relax_for_threads
 from konductor_core.drivers.failures import ENDED, IO_ERRORS, is_full, is_lost, is_unsupported, no_answer, normalized
-from konductor_core.drivers.options import certified_name, packed
+from konductor_core.drivers.options import certified_name, packed, packed_together
 from konductor_core.drivers.topology.pools import Pooled
 from konductor_core.values.interruptions import tolerate
 
 if TYPE_CHECKING:
     import socket
     import ssl
+    from collections.abc import Iterable
 
     from konductor_core.drivers.options import Options, Target
     from konductor_core.flows.protocol.steps import Words
@@ -123,9 +124,15 @@ class Connection(Pooled):
 
     def send(self, command: Words, seconds: float | None = None) -> None:
         """Send a command. That takes up to `seconds` if it is long and the server does not read."""
+        self._write(packed(self._redis, command), seconds)
+
+    def send_all(self, commands: Iterable[Words], seconds: float) -> None:
+        """Send several commands at once, as `send` does. `read` then returns their replies in order."""
+        self._write(packed_together(self._redis, commands), seconds)
+
+    def _write(self, data: object, seconds: float | None) -> None:
         if self._ended:
             raise redis.ConnectionError(ENDED)
-        data = packed(self._redis, command)
         try:
             if seconds != self._timeout:
                 self._set_timeout(seconds)

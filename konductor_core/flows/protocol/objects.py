@@ -39,6 +39,7 @@ __all__ = [
     "delete",
     "events",
     "find",
+    "keys_of",
     "list_objects",
     "reset",
     "resolve",
@@ -65,6 +66,11 @@ class Defined(NamedTuple):
     """The ID of the object's present life; a reset or a new creation changes it."""
     owner: str
     """Who manages the definition."""
+
+
+def keys_of(ref: ObjectRef) -> ObjectKeys:
+    """Return the Redis keys of an object, or of one key of a keyed object."""
+    return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
 
 
 def absent(keys: ObjectKeys) -> NotFound:

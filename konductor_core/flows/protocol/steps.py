@@ -11,7 +11,7 @@ says beforehand how to clean up: see `Undo`. All moments are seconds of the boot
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
@@ -23,6 +23,7 @@ __all__ = [
     "NO_FAILOVER",
     "RESUBSCRIBED",
     "Answer",
+    "Batch",
     "Block",
     "Call",
     "Clock",
@@ -193,6 +194,24 @@ class Command:
         return str(self.args[1])
 
 
+class Batch:
+    """Perform many calls and commands in few round trips. Flows yield this step through `gathering.py`.
+
+    The result is a list with the result of each step, or the `KonductorError` that the step alone would have raised.
+    Once Redis has become unavailable, the steps without an answer all get that error, and may or may not have run.
+
+    A batch is no transaction, and a retry can change the order in which its steps take effect. No call of a batch can
+    wait for replicas.
+    """
+
+    __slots__ = ("steps",)
+
+    def __init__(self, steps: Sequence[Call | Command]) -> None:
+        if any(type(step) is Call and step.replicas for step in steps):
+            raise NotImplementedError("a call of a batch cannot wait for replicas")
+        self.steps = steps
+
+
 class Undo:
     """If the flow ends with an exception from here on, make the call that `call_for` returns for it, if any.
 
@@ -319,6 +338,6 @@ class Warn:
         self.text = text
 
 
-type Step = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Sleep | Clock | Report | Warn
+type Step = Call | Command | Batch | Undo | Block | Send | Receive | Subscribe | Listen | Sleep | Clock | Report | Warn
 
 type Flow[T] = Generator[Step, Any, T]

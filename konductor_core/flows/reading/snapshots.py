@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core.flows.acquisition.conflicts import Newest, deferred_stop
 from konductor_core.flows.opening.latches import NO_POD
+from konductor_core.flows.protocol.gathering import gather
 from konductor_core.flows.protocol.named_fields import rows_of, to_record
-from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.objects import absent, keys_of
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.models import (
@@ -62,6 +63,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "HOLDERS_SHOWN",
+    "PAGES_AT_ONCE",
     "READERS",
     "KeysStatus",
     "listeners_of",
@@ -69,6 +71,7 @@ __all__ = [
     "read_gate",
     "read_keys",
     "read_permits",
+    "read_status",
     "read_summary",
     "read_waitgroup",
     "waiters_of",
@@ -352,6 +355,11 @@ READERS: Final[dict[Kind, Callable[..., Flow[Any]]]] = {
 """The flow that reads each kind. All take an object's keys, and the keyword `waiters` to limit that list."""
 
 
+def read_status(ref: ObjectRef) -> Flow[Status]:
+    """Return a snapshot of an object or key of any kind, with lists of the usual lengths. Raises `NotFound`."""
+    return READERS[Kind(ref.kind)](keys_of(ref))
+
+
 def read_summary(keys: ObjectKeys) -> Flow[Any]:
     """Return a snapshot with short or empty lists, which takes less time."""
     list_limits = {Kind.BARRIER: (0, 0), Kind.WAITGROUP: (0, 0), Kind.GATE: (0,)}
@@ -382,24 +390,34 @@ class KeysStatus:
 
 MAX_KEY_PAGES: Final = 1_000
 """The most pages of one read. Without a limit, it would not end if keys changed as fast as they are read."""
+PAGES_AT_ONCE: Final = 8
+"""The most pages of one list that share a round trip, for a reader that may be far from Redis."""
 
 
 @reads
 def read_keys(
-    keys: ObjectKeys, busiest: int, latest: int = 0, skip: int = 0, *, items: int = 1, waiters: int = 0
+    keys: ObjectKeys,
+    busiest: int,
+    latest: int = 0,
+    skip: int = 0,
+    *,
+    items: int = 1,
+    waiters: int = 0,
+    pages_at_once: int = 1,
 ) -> Flow[KeysStatus]:
     """Read some keys of a keyed object: the busiest ones, those used last, or both.
 
     A key is busy if it is held or waited for. Up to `busiest` busy keys are read, after the first `skip` of them, and
     up to `latest` keys that were used last. `items` limits the holders, arrivals or members that are listed of each
-    key, and `waiters` its waiters. The keys are read in pages, between which Redis serves other clients.
+    key, and `waiters` its waiters. The keys are read in pages. After at most `pages_at_once` of them, Redis serves
+    other clients.
     """
     limits = (waiters,) if keys.kind is Kind.GATE else (items, waiters)
     pages: list[KeysStatus] = []
     if busiest or not latest:  # even if no key is asked for, one page is needed for the counts
-        pages += yield from _key_pages(keys, "busy", skip, busiest, limits)
+        pages += yield from _key_pages(keys, "busy", skip, busiest, limits, pages_at_once=pages_at_once)
     if latest:
-        pages += yield from _key_pages(keys, "latest", 0, latest, limits)
+        pages += yield from _key_pages(keys, "latest", 0, latest, limits, pages_at_once=pages_at_once)
     statuses = {status.key: status for page in pages for status in page.statuses}  # a key may be in both lists
     # Each page counts the time to its next change from its own read. Count all from the last read.
     last_page = pages[-1]
@@ -410,24 +428,45 @@ def read_keys(
 
 
 def _key_pages(
-    keys: ObjectKeys, list_name: str, rank: int, count: int, limits: tuple[int, ...]
+    keys: ObjectKeys, list_name: str, rank: int, count: int, limits: tuple[int, ...], *, pages_at_once: int
 ) -> Flow[list[KeysStatus]]:
     """Read up to `count` keys of the list `busy` or `latest`, from position `rank` on.
 
     The first page of `latest` also has the key that was created last. `limits` are the arguments with which each key is
     read.
+
+    Only the reply of a page says where the next page begins. So pages that share a round trip begin where they would if
+    all were as long as the last one. After a wrong guess, the pages behind it are dropped, and fewer are asked for.
     """
     pages: list[KeysStatus] = []
-    end = rank + count
+    end = last_rank = rank + count
+    page_length = 0
+    starts = [rank]
     while len(pages) < MAX_KEY_PAGES:
-        answer = yield Call(FUNCTIONS["keys_read"], keys.meta, (list_name, rank, end - rank, *limits))
-        _, next_change_ms, now_ms, total, busy, longest, rank, *rows = answer.reply
-        statuses = tuple(
-            _status(ObjectKeys(keys.namespace, keys.kind, keys.name, unescaped(escaped)), reply)
-            for escaped, reply in zip(rows[::2], rows[1::2], strict=True)
-        )
-        pages.append(KeysStatus(int(total), int(busy), float(longest), int(now_ms), int(next_change_ms), statuses))
-        list_length = int(busy if list_name == "busy" else total)
-        if rank >= min(end, list_length):
-            break
+        replies = yield from gather(_key_page(keys, list_name, start, end - start, limits) for start in starts)
+        page_count = min(2 * len(starts), pages_at_once)
+        for start, (page, next_rank) in zip(starts, replies, strict=True):
+            if start != rank:
+                page_count = 1
+                break
+            pages.append(page)
+            page_length, rank = next_rank - start, next_rank
+            last_rank = min(end, page.busy if list_name == "busy" else page.total)
+            if rank >= last_rank:
+                return pages
+        starts = list(range(rank, last_rank, page_length)[:page_count]) if page_length > 0 else [rank]
     return pages
+
+
+@reads
+def _key_page(
+    keys: ObjectKeys, list_name: str, rank: int, count: int, limits: tuple[int, ...]
+) -> Flow[tuple[KeysStatus, int]]:
+    """Read one page of at most `count` keys. Return the page, and the position at which the next one begins."""
+    answer = yield Call(FUNCTIONS["keys_read"], keys.meta, (list_name, rank, count, *limits))
+    _, next_change_ms, now_ms, total, busy, longest, next_rank, *rows = answer.reply
+    statuses = tuple(
+        _status(ObjectKeys(keys.namespace, keys.kind, keys.name, unescaped(escaped)), reply)
+        for escaped, reply in zip(rows[::2], rows[1::2], strict=True)
+    )
+    return KeysStatus(int(total), int(busy), float(longest), int(now_ms), int(next_change_ms), statuses), next_rank
