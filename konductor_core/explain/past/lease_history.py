@@ -13,7 +13,6 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from operator import itemgetter
@@ -22,10 +21,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from konductor_core.errors import NotFound
 from konductor_core.explain.past.activities import SPECIFIES, WAIT_ENDS
 from konductor_core.explain.past.leases import LeaseLog, PastLease
+from konductor_core.flows.protocol.gathering import gather, or_none
 from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.lease_events import lease_events
 from konductor_core.flows.reading.namespace_snapshots import KEYS_READ
-from konductor_core.flows.reading.snapshots import read_keys, read_permits
+from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys, read_permits
 from konductor_core.models import SemaphoreStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import guest_of, holder_in
@@ -197,11 +197,11 @@ def read_lease_history(ref: ObjectRef, span_ms: int | None) -> Flow[LeaseHistory
         log = LeaseLog()
         for event in (yield from lease_events(keys, is_keyed=True)):
             log.play(event)
-        busy = yield from read_keys(keys, KEYS_READ, items=0)
+        busy = yield from read_keys(keys, KEYS_READ, items=0, pages_at_once=PAGES_AT_ONCE)
         keys_in_use = sorted({key for key, _ in log.open if key} | {status.key for status in busy.statuses})
-    for key in keys_in_use:
-        with suppress(NotFound):
-            statuses.append((yield from read_permits(ObjectKeys(ref.namespace, kind, ref.name, key), HOLDERS_READ, 0)))
+    key_reads = [read_permits(ObjectKeys(ref.namespace, kind, ref.name, key), HOLDERS_READ, 0) for key in keys_in_use]
+    key_statuses = yield from gather(or_none(read, NotFound) for read in key_reads)
+    statuses += [status for status in key_statuses if status]
     # The events come last, because reading a status records the expiries that are due.
     events = yield from lease_events(ObjectKeys(ref.namespace, kind, ref.name, ref.key), is_keyed=is_keyed)
     now_ms = max(status.now_ms for status in statuses)

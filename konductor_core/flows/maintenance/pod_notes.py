@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.maintenance.installation import read_mark_if_allowed
+from konductor_core.flows.protocol.gathering import gather
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import DAY
@@ -41,8 +42,5 @@ def unknown_among(namespace: str, uids: Collection[str]) -> Flow[frozenset[str]]
     marker = (yield from read_mark_if_allowed()) if uids else None
     if marker is None:
         return frozenset()
-    unknown = set()
-    for uid in uids:
-        if (yield from installation_of(namespace, uid)) != marker.installation:
-            unknown.add(uid)
-    return frozenset(unknown)
+    installations = yield from gather(installation_of(namespace, uid) for uid in uids)
+    return frozenset(uid for uid, noted in zip(uids, installations, strict=True) if noted != marker.installation)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.flows.reading.snapshots import read_keys
+from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 
@@ -27,7 +27,7 @@ def read_key_list(ref: ObjectRef, limit: int, *, items: int = 1, waiters: int = 
     held keys. `items` limits the holders, arrivals or members that are listed of each key, and `waiters` its waiters.
     """
     object_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name)
-    return read_keys(object_keys, limit, limit, items=items, waiters=waiters)
+    return read_keys(object_keys, limit, limit, items=items, waiters=waiters, pages_at_once=PAGES_AT_ONCE)
 
 
 def unlisted_count(listing: KeysStatus) -> int:

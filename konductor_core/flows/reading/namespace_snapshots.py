@@ -21,13 +21,14 @@ from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadabl
 from konductor_core.flows.maintenance import election
 from konductor_core.flows.maintenance.guests import hosts
 from konductor_core.flows.maintenance.pod_notes import unknown_among
+from konductor_core.flows.protocol.gathering import gather, or_none
 from konductor_core.flows.protocol.named_fields import rows_of, to_record
-from konductor_core.flows.protocol.objects import events, list_objects
+from konductor_core.flows.protocol.objects import events, keys_of, list_objects
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.reading import gated_pods, idle, origins, shortages
 from konductor_core.flows.reading.idle import IdleWork
 from konductor_core.flows.reading.obstacles import Obstacle, parse, read_denied, read_refused
-from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
+from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, READERS, listeners_of, read_keys, waiters_of
 from konductor_core.models import BarrierStatus, GateStatus, MutexStatus, PermitStatus, WaitGroupStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
@@ -56,6 +57,7 @@ __all__ = [
     "read_object",
     "read_wait_notes",
     "read_with_hosts",
+    "read_with_waiters",
     "unread_keys_of",
 ]
 
@@ -179,16 +181,17 @@ def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnap
     kinds_and_names = yield from list_objects(namespace, None)
     if first is not None:
         kinds_and_names.sort(key=lambda kind_and_name: kind_and_name != (first.kind, first.name))
+    refs = [ObjectRef(kind, namespace, name) for kind, name in kinds_and_names[:OBJECTS_READ]]
+    named_keys = {first.parent: first.key} if first else {}
+    # An object may have been deleted since it was listed.
+    readings = yield from gather(or_none(read_object(ref, named_keys.get(ref, "")), NotFound) for ref in refs)
     statuses: list[Status] = []
     busy_keys = {}
-    for kind, name in kinds_and_names[:OBJECTS_READ]:
-        ref = ObjectRef(kind, namespace, name)
-        named_key = first.key if first and first.parent == ref else ""
-        with suppress(NotFound):  # deleted since it was listed
-            object_statuses, busy_key_count = yield from read_object(ref, named_key)
-            statuses += object_statuses
-            if busy_key_count:
-                busy_keys[ref] = busy_key_count
+    for ref, reading in zip(refs, readings, strict=True):
+        object_statuses, busy_key_count = reading or ([], 0)
+        statuses += object_statuses
+        if busy_key_count:
+            busy_keys[ref] = busy_key_count
     unread_keys = unread_keys_of(busy_keys)
     unread = max(0, len(kinds_and_names) - OBJECTS_READ) + sum(unread_keys.values())
     return NamespaceSnapshot(namespace, tuple(statuses), unread=unread, unread_keys=unread_keys, busy_keys=busy_keys)
@@ -288,13 +291,12 @@ def _read_idle_keys(statuses: Sequence[Status], refs: list[ObjectRef]) -> Flow[l
     """
     read_refs = {status.ref for status in statuses}
     keyed_objects = {status.ref for status in statuses if status.spec.keyed}
-    idle_keys = []
     unread_refs = [ref for ref in dict.fromkeys(refs) if ref.parent in keyed_objects and ref not in read_refs]
-    for ref in unread_refs[:KEYS_READ]:
-        with suppress(NotFound, InvalidInput, Unreadable):  # the key is unused, or Konductor did not write it
-            keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-            idle_keys.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
-    return idle_keys
+    # A key may be unused, or Konductor may not have written it.
+    idle_keys = yield from gather(
+        or_none(read_with_waiters(ref), NotFound, InvalidInput, Unreadable) for ref in unread_refs[:KEYS_READ]
+    )
+    return [status for status in idle_keys if status]
 
 
 def _holder_uids_to_check(statuses: Iterable[Status]) -> list[str]:
@@ -316,20 +318,17 @@ def _holder_uids_to_check(statuses: Iterable[Status]) -> list[str]:
 def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
     """Return, for each pod or other waiter, the failed object that has ended its wait. Raises `Unavailable`."""
     failed_waits: dict[str, ObjectRef] = {}
-    failed_statuses = [status for status in statuses if status.phase == "Failed"]
-    for status in failed_statuses[:LATEST_READ]:
-        keys = ObjectKeys(status.namespace, status.kind, status.name, status.key)
-        try:
-            history = yield from events(keys, ITEMS_READ, None)
-        except Unreadable:  # one damaged history must not hide the other causes
-            continue
+    failed_refs = [status.ref for status in statuses if status.phase == "Failed"][:LATEST_READ]
+    # One damaged history must not hide the other causes.
+    histories = yield from gather(or_none(events(keys_of(ref), ITEMS_READ, None), Unreadable) for ref in failed_refs)
+    for ref, history in zip(failed_refs, histories, strict=True):
         pods = []
-        for event in history:
+        for event in history or ():
             if event.type == "waited":
                 pods.append(event.who)
             elif event.type in {"reset", "replaced", "waiting"}:  # the earlier waits belong to an earlier run
                 pods.clear()
-        failed_waits |= dict.fromkeys(pods, status.ref)
+        failed_waits |= dict.fromkeys(pods, ref)
     return failed_waits
 
 
@@ -362,13 +361,18 @@ def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> F
     return host_snapshots
 
 
+def read_with_waiters(ref: ObjectRef) -> Flow[Status]:
+    """Read one object or key with all the waiters that a diagnosis takes. Raises `NotFound`, `Unavailable`."""
+    status: Status = yield from READERS[Kind(ref.kind)](keys_of(ref), waiters=WAITERS_READ)
+    return status
+
+
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:
     """Read an object and, if it is keyed, its busy keys, its recently failed keys, and the key `named`.
 
     Return their statuses, and the number of all its busy keys. Raises `NotFound`, `Unavailable`.
     """
-    kind = Kind(ref.kind)
-    status = yield from READERS[kind](ObjectKeys(ref.namespace, kind, ref.name), waiters=WAITERS_READ)
+    status = yield from read_with_waiters(ref.parent)
     if not status.spec.keyed:
         return [status], 0
     keys, busy_count = yield from _read_keys(ref, named)
@@ -379,23 +383,24 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
     """Read an object's busy keys, its recently failed keys, and the key `named`. Count all its busy keys."""
     kind = Kind(ref.kind)
     object_keys = ObjectKeys(ref.namespace, kind, ref.name)
-    busy_keys = yield from read_keys(object_keys, KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ)
+    busy_keys = yield from read_keys(
+        object_keys, KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ, pages_at_once=PAGES_AT_ONCE
+    )
     statuses = list(busy_keys.statuses)
 
     # A failed key need not be busy. Search the latest keys without their lists, and read the failed ones in full below.
     further_keys = {named} if named else set()
     if kind.opens and busy_keys.total > len(statuses):  # a kind that `opens` is a latch
-        latest_keys = yield from read_keys(object_keys, 0, LATEST_READ, items=0)
+        latest_keys = yield from read_keys(object_keys, 0, LATEST_READ, items=0, pages_at_once=PAGES_AT_ONCE)
         for status in latest_keys.statuses:
             has_failure = getattr(status, "failures", ()) or status.phase == "Failed"
             if has_failure and status.key:
                 further_keys.add(status.key)
 
     further_keys -= {status.key for status in statuses}
-    for key in sorted(further_keys):
-        with suppress(NotFound):
-            keys = ObjectKeys(ref.namespace, kind, ref.name, key)
-            statuses.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
+    further_refs = [ref._replace(key=key) for key in sorted(further_keys)]
+    further_statuses = yield from gather(or_none(read_with_waiters(key_ref), NotFound) for key_ref in further_refs)
+    statuses += [status for status in further_statuses if status]
     return statuses, busy_keys.busy
 
 

@@ -86,7 +86,13 @@ class Handle:
         """
         busiest_count = check_count(limit, "limit", 1, KEYS_MAX) // 2
         check_count(waiters, "waiters", 0, KEYS_MAX)
-        flow = flows.snapshots.read_keys(self._keys.parent, busiest_count, limit - busiest_count, waiters=waiters)
+        flow = flows.snapshots.read_keys(
+            self._keys.parent,
+            busiest_count,
+            limit - busiest_count,
+            waiters=waiters,
+            pages_at_once=flows.snapshots.PAGES_AT_ONCE,
+        )
         return self._driver.run(flow)
 
     def _find(self, seconds: float = inf) -> ObjectKeys:
