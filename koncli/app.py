@@ -248,13 +248,6 @@ class App:
         """Return the handle of an object that grants permits."""
         return cast("PermitHandle", self.handle(ref))
 
-    def find(self, target: ObjectRef) -> list[ObjectRef]:
-        """Return the objects that a target means: the one that it names, or without a name all of its kind."""
-        if target.name:
-            return [target]
-        objects = self.client(target.namespace).objects(Kind(target.kind))
-        return [self.ref(kind, name, namespace=target.namespace) for kind, name in objects]
-
     def report(self, ref: ObjectRef, text: str, fields: Mapping[str, object]) -> None:
         """Print the result of a command: a line of text, or the object and the fields as JSON or YAML."""
         document = {**ref.to_dict(), **fields}

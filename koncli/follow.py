@@ -9,17 +9,21 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Generator
 from contextlib import closing
+from itertools import batched
 from math import inf
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable
+from konductor_core.flows.protocol.gathering import gather
 from konductor_core.values.durations import HEARTBEAT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.values.identity import Kind
 
     Key = tuple[Kind, str]
@@ -38,9 +42,9 @@ FINISH_AGAIN_SECONDS: Final = 3.0
 """The least time after which `finish` is called again without a nudge. That is needed because no nudge is sent when the
 controller writes to Redis what pods wait for."""
 SLOW_READ_SECONDS: Final = 0.01
-"""If one read takes longer than this, Redis is far away, and the round's other objects are read in parallel."""
-PARALLEL_READS: Final = 8
-"""How many objects, or histories of objects, are read at the same time from a distant Redis."""
+"""If a read takes longer than this, its objects rest for as long before a nudge causes their next read."""
+OBJECTS_AT_ONCE: Final = 256
+"""The most objects whose reads share their round trips. A display can show those before the next are read."""
 
 
 class Feeder:
@@ -96,12 +100,12 @@ class Follower:
 
     - `find` lists the objects to follow. It is called again every 25 s (`HEARTBEAT`).
     - `read` reads one object. It returns the milliseconds until the object changes without a nudge,
-      `NO_CHANGE_DUE` if it will not, or None if the object no longer exists.
+      `NO_CHANGE_DUE` if it will not, or None if the object no longer exists. If `read` returns a flow with that result
+      instead, the flows of a round share their round trips to Redis.
     - `wants` says whether to follow a further object whose nudge has come. By default, all are followed.
     - `calm` delays the read that a nudge causes, until that many seconds after the object's last read.
     - `rest` spaces out the reads of unchanged objects. Each is read again after `rest` seconds times the number of
       objects, or after 25 s if that is longer.
-    - `at_once` is the number of threads that read from a distant Redis.
     - `finish` does the work that concerns all objects, such as a diagnosis. It is called after objects were listed or
       read, and otherwise every 3 to 25 s: the longer `rest` is, or `finish` itself takes, the less often. In a busy
       namespace, one call covers several rounds.
@@ -111,12 +115,11 @@ class Follower:
         self,
         client: Konductor,
         find: Callable[[], Iterable[Key]],
-        read: Callable[[Key], int | None],
+        read: Callable[[Key], Flow[int | None] | int | None],
         wants: Callable[[Key], bool] = lambda _key: True,
         *,
         calm: float = 0.0,
         rest: float = 0.0,
-        at_once: int = 1,
         finish: Callable[[], object] | None = None,
     ) -> None:
         self.stopped = threading.Event()
@@ -127,7 +130,6 @@ class Follower:
         self._wants = wants
         self._calm = calm
         self._rest = rest
-        self._at_once = at_once
         self._finish = finish
         self._finish_at = 0.0
         """The earliest time for the next call of `finish`. All times here are those of `time.monotonic`."""
@@ -236,22 +238,28 @@ class Follower:
         return True
 
     def _read_each(self, keys: Sequence[Key]) -> Iterator[tuple[Key, int | None]]:
-        """Yield each object with what `read` returns for it. After a slow read, the others are read in parallel."""
+        """Yield each object with the result of `read` for it."""
+        for group in batched(keys, OBJECTS_AT_ONCE, strict=False):
+            flows: dict[Key, Flow[int | None]] = {}
+            for key in group:
+                began = time.monotonic()
+                reading = self._read(key)
+                if isinstance(reading, Generator):
+                    flows[key] = reading
+                else:
+                    self._note_read([key], began)
+                    yield key, reading
+            if flows:
+                began = time.monotonic()
+                results = self._client.driver.run(gather(flows.values()))
+                self._note_read(flows, began)
+                yield from zip(flows, results, strict=True)
 
-        def read(key: Key) -> tuple[Key, int | None]:
-            began = self._read_at[key] = time.monotonic()
-            next_change_ms = self._read(key)
+    def _note_read(self, keys: Iterable[Key], began: float) -> None:
+        """Record a read of some objects that has just ended."""
+        ended = time.monotonic()
+        for key in keys:
+            self._read_at[key] = began
             # Each nudge starts a round. If each round read an object with hundreds of keys, its nudges would pile up.
-            ended = time.monotonic()
             if ended - began > SLOW_READ_SECONDS:
                 self._rests_until[key] = ended + (ended - began)
-            return key, next_change_ms
-
-        for read_count, key in enumerate(keys, 1):
-            yield read(key)
-            if self._at_once > 1 and time.monotonic() > self._read_at[key] + SLOW_READ_SECONDS:
-                from concurrent.futures import ThreadPoolExecutor  # slow to import
-
-                with ThreadPoolExecutor(self._at_once) as pool:
-                    yield from pool.map(read, keys[read_count:])
-                return

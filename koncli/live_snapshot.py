@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
-from koncli.follow import NO_CHANGE_DUE, PARALLEL_READS, Follower
+from koncli.follow import NO_CHANGE_DUE, Follower
 from konductor_core.errors import NotFound, Unreadable
 from konductor_core.flows.reading import namespace_snapshots
 from konductor_core.values.identity import ObjectRef
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from koncli.follow import Key
     from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Status
 
 type AddPods = Callable[[namespace_snapshots.NamespaceSnapshot], namespace_snapshots.NamespaceSnapshot]
@@ -33,22 +34,20 @@ class LiveSnapshot:
     """Builds snapshots while its `follower` runs. Other threads may use `latest`, `objects` and a copy of `unreadable`.
 
     `on_read` is called after each read of an object, with the object's status and then those of its keys. The list is
-    empty if the object is gone or unreadable. Only the first `limit` objects are read at the start, and the others when
-    they change. For `rest`, see `Follower`.
+    empty if the object is gone or unreadable. If `on_read` returns a flow, that flow continues the read. Only the
+    first `limit` objects are read at the start, and the others when they change. For `rest`, see `Follower`.
     """
 
     def __init__(
         self,
         client: Konductor,
-        on_read: Callable[[Key, Sequence[Status]], object],
+        on_read: Callable[[Key, Sequence[Status]], Flow[None] | None],
         *,
         limit: int | None = None,
         rest: float = 0.0,
         add_pods: AddPods | None = None,
     ) -> None:
-        self.follower = Follower(
-            client, self._find, self._read, calm=CALM_SECONDS, rest=rest, at_once=PARALLEL_READS, finish=self._complete
-        )
+        self.follower = Follower(client, self._find, self._read, calm=CALM_SECONDS, rest=rest, finish=self._complete)
         self.latest: namespace_snapshots.NamespaceSnapshot | None = None
         """The last complete snapshot. It is replaced as a whole, so a holder never appears without the notes on its
         pod."""
@@ -100,13 +99,13 @@ class LiveSnapshot:
         self._beyond_limit = set(listed[len(followed) :])
         return followed
 
-    def _read(self, key: Key) -> int | None:
+    def _read(self, key: Key) -> Flow[int | None]:
         """Read one object. Return the ms until it changes by itself, `NO_CHANGE_DUE`, or None if it is gone."""
         kind, name = key
         ref = ObjectRef(kind, self._client.namespace, name)
         statuses: list[Status] = []
         try:
-            statuses, busy_key_count = self._client.driver.run(namespace_snapshots.read_object(ref))
+            statuses, busy_key_count = yield from namespace_snapshots.read_object(ref)
             self._objects[key] = statuses, busy_key_count
             self.ahead_ms = statuses[0].now_ms - time.monotonic() * 1000
             self.unreadable.pop(ref, None)
@@ -116,7 +115,8 @@ class LiveSnapshot:
         except Unreadable as error:  # not raised, so that the other objects are still shown
             self._objects.pop(key, None)
             self.unreadable[ref] = error
-        self._on_read(key, statuses)
+        if further_reads := self._on_read(key, statuses):
+            yield from further_reads
         if not statuses and ref not in self.unreadable:
             return None
         delays_ms = [status.next_change_ms for status in statuses if status.next_change_ms >= 0]

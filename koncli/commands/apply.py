@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import codecs
 import sys
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -17,9 +16,10 @@ from koncli.arguments.completion import object_completer
 from koncli.arguments.parameters import ignore_not_found_option, selector_option
 from koncli.arguments.targets import parse_selector, parse_targets
 from koncli.arguments.usage import Command
-from koncli.output.failures import for_each
-from koncli.verbs.objects import delete_objects, show_actions
-from konductor_core.errors import InvalidInput, NotFound, one_line, quoted
+from koncli.verbs.batches import resolve_all, run_by_namespace
+from koncli.verbs.objects import CLI_OWNER, delete_objects, read_targets, show_actions
+from konductor_core.errors import InvalidInput, KonductorError, one_line, quoted
+from konductor_core.flows.protocol.gathering import unwrap
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -50,20 +50,18 @@ def apply(app: App, files: tuple[str, ...]) -> None:
     """Create or update the objects of manifests. Nothing is written if any manifest is invalid."""
     if not files:
         raise InvalidInput("nothing to apply", hint="koncli apply -f FILE, a directory, or - for stdin")
-    results: list[tuple[ObjectRef, str]] = []
+    from konductor_core.flows.opening.definitions import Definition, define_all
 
-    def define(manifest: Manifest) -> None:
-        ref = app.ref(manifest.kind, manifest.name, namespace=manifest.namespace)
-        defined = app.handle(ref).define_spec(manifest.spec, labels=manifest.labels)
-        results.append((ref, defined.action))
-
-    actions = [partial(define, manifest) for manifest in load(app, files)]
-    try:
-        exit_code = for_each(app.out, actions)
-    finally:
-        show_actions(app, results)
-    if exit_code:
-        sys.exit(exit_code)
+    manifests = load(app, files)
+    refs = [app.ref(manifest.kind, manifest.name, namespace=manifest.namespace) for manifest in manifests]
+    definitions = [
+        Definition(ref, manifest.spec, manifest.labels) for ref, manifest in zip(refs, manifests, strict=True)
+    ]
+    outcomes = run_by_namespace(
+        app, refs, lambda positions: define_all([definitions[at] for at in positions], CLI_OWNER)
+    )
+    actions = [outcome if isinstance(outcome, KonductorError) else outcome.action for outcome in outcomes]
+    show_actions(app, refs, actions)
 
 
 @click.command("delete", cls=Command, example="koncli delete barriers -l pipeline=etl-demo")
@@ -82,9 +80,9 @@ def delete(
     chosen = [app.ref(manifest.kind, manifest.name, namespace=manifest.namespace) for manifest in manifests]
     matches = parse_selector(selector)
     targets = parse_targets(objects, app.settings.namespace) if objects else []
-    for target in targets:
+    for target in resolve_all(app, targets):
         if target.name:
-            chosen.append(app.handle(target).resolve())
+            chosen.append(target)
         elif selector is None:
             kind = Kind(target.kind)
             raise InvalidInput(
@@ -99,15 +97,8 @@ def delete(
 
 def _matching(app: App, target: ObjectRef, matches: Matcher) -> list[ObjectRef]:
     """Return the objects of the target's kind whose labels match a selector."""
-    refs = []
-    for ref in app.find(target):
-        try:
-            labels = app.handle(ref).status().labels
-        except NotFound:  # deleted since it was listed
-            continue
-        if matches(labels):
-            refs.append(ref)
-    return refs
+    statuses = [unwrap(outcome) for outcome in read_targets(app, [target])]
+    return [status.ref for status in statuses if matches(status.labels)]
 
 
 def load(app: App, files: Iterable[str]) -> list[Manifest]:

@@ -6,6 +6,7 @@ A *target* is what an argument names: one object, or, with an empty name, all ob
 from __future__ import annotations
 
 import time
+from itertools import chain
 from typing import TYPE_CHECKING
 
 import click
@@ -16,14 +17,19 @@ from koncli.arguments.targets import parse_targets
 from koncli.arguments.usage import Command
 from koncli.output.events import ObjectEvent, event_facts
 from koncli.output.formats import unbroken
+from koncli.verbs.batches import find, find_all, resolve_all, run_all
+from konductor_core import flows
+from konductor_core.flows.protocol.gathering import gather
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import rfc3339, to_ms
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.names import check_count
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from koncli.app import App
+    from konductor_core.flows.protocol.steps import Flow
 
 
 @click.command("events", cls=Command, example="koncli events semaphore/load-concurrency -f")
@@ -35,17 +41,13 @@ if TYPE_CHECKING:
 def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, timeout: str | None) -> None:
     """Print the events of objects, or of all: grants, releases, expiries, arrivals, openings."""
     targets = parse_targets(objects, app.settings.namespace)
-    # A keyed object has an independent copy for each key (`NAME/KEY`). If none is named, `resolve` takes it from --run.
-    targets = [app.handle(target).resolve() if target.name else target for target in targets]
-    reader = _Reader(app, limit)
+    # A keyed object has an independent copy for each key (`NAME/KEY`). If none is named, it is taken from --run.
+    targets = resolve_all(app, targets)
+    reader = _Reader(limit)
     if follow:
         _follow(app, targets, reader, timeout)
         return
-    entries: list[ObjectEvent] = []
-    for target in targets:
-        for ref in app.find(target):
-            entries += reader.read(ref, target)
-    entries = _sorted(entries)
+    entries = _sorted(chain.from_iterable(run_all(app, targets, reader.read_target)))
     app.out.show(
         lambda: [_document(entry) for entry in entries],
         lambda: "\n".join(_line(entry) for entry in entries),
@@ -61,30 +63,35 @@ def _sorted(entries: Iterable[ObjectEvent]) -> list[ObjectEvent]:
 class _Reader:
     """Reads the events of objects. It remembers where it stopped, so each read returns only new events."""
 
-    def __init__(self, app: App, limit: int) -> None:
-        self._app = app
-        self._limit = limit
+    def __init__(self, limit: int) -> None:
+        self._limit = check_count(limit, "limit", 1)
         self._last: dict[ObjectRef, str] = {}
         """The ID of the last event that was read of each object."""
 
-    def read(self, ref: ObjectRef, target: ObjectRef) -> list[ObjectEvent]:
+    def read_target(self, target: ObjectRef) -> Flow[list[ObjectEvent]]:
+        """Return the new events of all objects of a target."""
+        refs = yield from find(target)
+        entries_by_object = yield from gather(self.read(ref, target) for ref in refs)
+        return list(chain.from_iterable(entries_by_object))
+
+    def read(self, ref: ObjectRef, target: ObjectRef) -> Flow[list[ObjectEvent]]:
         """Return an object's new events. Raises `NotFound` if `target` names the object, and it has never existed.
 
         The first read returns the newest `limit` events. Later reads return all events since, in pages of `limit`.
         """
-        # `whole` ignores --run: a `ref` without a key means the events of all keys of a keyed object.
-        handle = self._app.handle(ref, whole=True)
-        entries: list[ObjectEvent] = []
-        while True:
-            last_id = self._last.get(ref)
-            page = handle.events(limit=self._limit, since_id=last_id)
-            entries += [ObjectEvent(ref._replace(key=event.key or ref.key), event) for event in page]
-            if page:
-                self._last[ref] = page[-1].id
-            elif last_id is None and target.name:
-                handle.status()  # no events at all: raises NotFound if the name is wrong
-            if last_id is None or len(page) < self._limit:
-                return entries
+        keys = flows.objects.keys_of(ref)  # without a key, these have the events of all keys of a keyed object
+        last_id = self._last.get(ref)
+        page = yield from flows.objects.events(keys, self._limit, last_id)
+        if not page and last_id is None and target.name:
+            yield from flows.snapshots.read_status(ref)  # no events at all: raises NotFound if the name is wrong
+        new_events = list(page)
+        while last_id is not None and len(page) == self._limit:
+            page = yield from flows.objects.events(keys, self._limit, page[-1].id)
+            new_events += page
+        # Note the read only now. After an outage between two pages, the next read must return the first page again.
+        if new_events:
+            self._last[ref] = new_events[-1].id
+        return [ObjectEvent(ref._replace(key=event.key or ref.key), event) for event in new_events]
 
 
 def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: str | None) -> None:
@@ -100,16 +107,17 @@ def _follow(app: App, targets: Sequence[ObjectRef], reader: _Reader, timeout: st
         kind, name = changed
         return next((target for target in targets if target.kind is kind and target.name in {"", name}), None)
 
-    def collect_events(changed: tuple[Kind, str]) -> int:
+    def collect_events(changed: tuple[Kind, str]) -> Flow[int]:
         """Add an object's unread events to `new`, and tell the Follower that no timed read is needed."""
         target = target_of(changed) or app.ref(*changed)  # an object that no target covers is its own target
         ref = target if target.name else app.ref(*changed)  # a named target may have a key
-        new.extend(reader.read(ref, target))
+        entries = yield from reader.read(ref, target)
+        new.extend(entries)
         return NO_CHANGE_DUE
 
     follower = Follower(
         app.client(),
-        find=lambda: [(Kind(ref.kind), ref.name) for target in targets for ref in app.find(target)],
+        find=lambda: [(Kind(ref.kind), ref.name) for ref in find_all(app, targets)],
         read=collect_events,
         wants=lambda changed: target_of(changed) is not None,
     )

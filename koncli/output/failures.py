@@ -6,6 +6,7 @@ hint: create it: koncli semaphore create load-concurrency --permits N
 
 import os
 import sys
+from functools import partial
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
@@ -72,6 +73,16 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
             exit_code = exit_code or error.exit_code
             last_message = error.message
     return exit_code
+
+
+def report_errors(out: Output, outcomes: Iterable[object]) -> int:
+    """Print the errors among the outcomes of actions that have run, as `for_each` does, and return its exit code."""
+
+    def check(outcome: object) -> None:
+        if isinstance(outcome, KonductorError):
+            raise outcome
+
+    return for_each(out, [partial(check, outcome) for outcome in outcomes])
 
 
 def report(error: BaseException, arguments: Sequence[str]) -> int:

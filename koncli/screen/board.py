@@ -19,8 +19,9 @@ from koncli.output.commands import with_options
 from koncli.output.events import ObjectEvent
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.flows.protocol.objects import events as read_events
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.reading.snapshots import read_keys
-from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.errors import Unavailable
     from konductor_core.explain.live.causes import Cause
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.namespace_snapshots import (
         NamespaceSnapshot,
     )
@@ -100,21 +102,20 @@ class Board:
         """The snapshot from which `_causes` were derived."""
         self._causes: tuple[Cause, ...] = ()
 
-    def _read_rows(self, kind_and_name: tuple[Kind, str], statuses: Sequence[Status]) -> None:
+    def _read_rows(self, kind_and_name: tuple[Kind, str], statuses: Sequence[Status]) -> Flow[None]:
         """After each read of an object, read what only `top` shows: its events, and its recently used keys.
 
         The events of a deleted object are still read, so that the deletion shows.
         """
         kind, name = kind_and_name
         ref = ObjectRef(kind, self._client.namespace, name)
-        handle = getattr(self._client, kind.key)(name)  # such as `client.mutex(name)`
         if error := self._live.unreadable.get(ref):
             raise error
         listing = None
         if statuses and statuses[0].spec.keyed:
-            listing = self._with_latest_keys(ref, statuses[1:])
+            listing = yield from self._with_latest_keys(ref, statuses[1:])
             statuses = listing.statuses or statuses
-        events = handle.events(limit=MAX_EVENTS)
+        events = yield from read_events(keys_of(ref), MAX_EVENTS, None)
         with self._lock:
             self._seen[kind_and_name] = [Seen(status, time.monotonic()) for status in statuses]
             if listing:
@@ -125,10 +126,9 @@ class Board:
                 self._events[ref] = events
                 self._newest = None
 
-    def _with_latest_keys(self, ref: ObjectRef, key_statuses: Sequence[Status]) -> KeysStatus:
+    def _with_latest_keys(self, ref: ObjectRef, key_statuses: Sequence[Status]) -> Flow[KeysStatus]:
         """Return the list of an object's keys: the busy and failed ones in `key_statuses`, then those used last."""
-        object_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name)
-        latest = self._client.driver.run(read_keys(object_keys, 0, LATEST_KEYS))
+        latest = yield from read_keys(keys_of(ref), 0, LATEST_KEYS)
         known_keys = {status.key for status in key_statuses}
         further_statuses = [status for status in latest.statuses if status.key not in known_keys]
         return replace(latest, statuses=(*key_statuses, *further_statuses))

@@ -10,15 +10,13 @@ granted lock or permit.
 from __future__ import annotations
 
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from itertools import repeat
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from koncli.follow import PARALLEL_READS
 from konductor_core.errors import NotFound, Unavailable, Unreadable
-from konductor_core.flows.protocol.objects import events
+from konductor_core.flows.protocol.gathering import gather
+from konductor_core.flows.protocol.objects import events, keys_of
 from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.lease_events import lease_events
 from konductor_core.flows.reading.snapshots import read_keys
@@ -27,9 +25,10 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
@@ -84,8 +83,8 @@ class Histories:
     def of(self, refs: Sequence[ObjectRef], limit: int = EVENTS_KEPT) -> dict[ObjectRef, Sequence[Event]]:
         """Return the newest events of objects, oldest first."""
         stale_refs = [] if self._is_away() else [ref for ref in refs if self._is_stale(ref, limit)]
-        with suppress(Unavailable), ThreadPoolExecutor(PARALLEL_READS) as pool:  # the feed notices an outage, too
-            list(pool.map(self._read, stale_refs, repeat(limit)))
+        with suppress(Unavailable):  # the feed notices an outage, too
+            self._client.driver.run(gather(self._read(ref, limit) for ref in stale_refs))
         return {ref: self._events.get(ref, _CachedEvents()).events[-limit:] for ref in refs}
 
     def of_leases(self, status: Status | None, key: str = "") -> Sequence[Event]:
@@ -115,10 +114,12 @@ class Histories:
 
     def recent(self, statuses: Iterable[Status]) -> Mapping[ObjectRef, Sequence[Event]]:
         """Return the newest events of all objects that were used, and of the keys that were used last."""
-        refs: list[ObjectRef] = []
-        with suppress(Unavailable):
-            for status in statuses:
-                refs += self._refs_with_history(status)
+        statuses = list(statuses)
+        keyed_refs = [status.ref for status in statuses if status.spec.keyed and not status.key]
+        if not self._is_away():
+            with suppress(Unavailable):
+                self._client.driver.run(gather(self._read_keys(ref) for ref in keyed_refs))
+        refs = [ref for status in statuses for ref in self._refs_with_history(status)]
         chosen_refs = list(dict.fromkeys(refs))[:MAX_HISTORIES]
         return self.of(chosen_refs, min(EVENTS_KEPT, MAX_EVENTS // max(1, len(chosen_refs))))
 
@@ -135,40 +136,38 @@ class Histories:
         cached = self._events.get(ref)
         return cached is None or cached.limit < limit or cached.changes != self._change_counts[ref.kind, ref.name]
 
-    def _read(self, ref: ObjectRef, limit: int) -> None:
+    def _read(self, ref: ObjectRef, limit: int) -> Flow[None]:
         """Read the new events of an object. Raises `Unavailable`."""
         cached = self._events.get(ref, _CachedEvents())
         changes = self._change_counts[ref.kind, ref.name]
-        redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+        redis_keys = keys_of(ref)
         # Read only the events after the cached ones, unless more events are wanted than last time.
         after_id = cached.events[-1].id if cached.events and cached.limit >= limit else None
         new_events: list[Event] = []
         with suppress(Unreadable):
-            new_events = self._client.driver.run(events(redis_keys, limit, after_id))
+            new_events = yield from events(redis_keys, limit, after_id)
             if after_id and len(new_events) == limit:
                 # These are the oldest of the new events, and there may be more. Read the newest ones instead.
-                new_events = self._client.driver.run(events(redis_keys, limit, None))
+                new_events = yield from events(redis_keys, limit, None)
                 after_id = None
         older_events = cached.events if after_id else ()
         self._events[ref] = _CachedEvents([*older_events, *new_events][-EVENTS_KEPT:], limit, changes)
 
-    def _refs_with_history(self, status: Status) -> Iterator[ObjectRef]:
-        """Yield the object if it was ever used, or the keys of a keyed one. Raises `Unavailable`."""
-        ref = status.ref
-        if ref.key or not status.spec.keyed:
-            if _was_used(status):
-                yield ref
-            return
-        keys, changes = self._keys.get(ref, ([], _NEVER_READ))
-        if changes != self._change_counts[ref.kind, ref.name] and not self._is_away():
-            changes = self._change_counts[ref.kind, ref.name]
+    def _read_keys(self, ref: ObjectRef) -> Flow[None]:
+        """Read the keys of a keyed object that were used last, if it has changed. Raises `Unavailable`."""
+        keys, changes_before = self._keys.get(ref, ([], _NEVER_READ))
+        changes = self._change_counts[ref.kind, ref.name]
+        if changes != changes_before:
             with suppress(NotFound, Unreadable):
-                listing = self._client.driver.run(
-                    read_keys(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name), 0, MAX_KEYS)
-                )
+                listing = yield from read_keys(keys_of(ref), 0, MAX_KEYS)
                 keys = list(listing.statuses)
             self._keys[ref] = keys, changes
-        yield from (key_status.ref for key_status in keys)
+
+    def _refs_with_history(self, status: Status) -> list[ObjectRef]:
+        """Return the object if it was ever used, or the keys that were read of a keyed one."""
+        if status.key or not status.spec.keyed:
+            return [status.ref] if _was_used(status) else []
+        return [key_status.ref for key_status in self.keys([status])]
 
 
 def _was_used(status: Status) -> bool:

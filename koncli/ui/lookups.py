@@ -13,13 +13,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import NotFound, Unavailable, Unreadable
-from konductor_core.flows.reading.namespace_snapshots import ITEMS_READ, WAITERS_READ, read_object
-from konductor_core.flows.reading.snapshots import READERS, read_keys
-from konductor_core.storage.keys import ObjectKeys, keys_limit
+from konductor_core.flows.protocol.gathering import gather, or_none
+from konductor_core.flows.protocol.objects import keys_of
+from konductor_core.flows.reading.namespace_snapshots import ITEMS_READ, WAITERS_READ, read_object, read_with_waiters
+from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys
+from konductor_core.storage.keys import keys_limit
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from konductor_core.client import Konductor
     from konductor_core.flows.protocol.steps import Flow
@@ -60,7 +62,7 @@ class Lookups:
     def with_named(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
         """Return the snapshot with an object or key, if that exists. Raises `Unavailable` if that is not known."""
         if not _has(snapshot, ref.parent):
-            snapshot = self._with_object(snapshot, ref.parent)
+            snapshot = _with_objects(snapshot, {ref.parent: self._read(read_object, ref.parent)})
         if ref.key and not _has(snapshot, ref):
             statuses, _ = self._read(_one_key, ref)
             snapshot = _extended(snapshot, statuses)
@@ -71,33 +73,22 @@ class Lookups:
         unread_keys = dict(snapshot.unread_keys)
         unread = snapshot.unread
         keys: list[Status] = []
-        for ref in snapshot.unread_keys:
-            with suppress(Unavailable, Unreadable):
-                statuses, _ = self._read(_busy_keys, ref)
-                keys += statuses
-                unread -= unread_keys.pop(ref)
+        for ref, (statuses, _) in self._read_all(_busy_keys, list(snapshot.unread_keys)).items():
+            keys += statuses
+            unread -= unread_keys.pop(ref)
         return replace(_extended(snapshot, keys), unread=unread, unread_keys=unread_keys)
 
     def with_matches(self, snapshot: NamespaceSnapshot, text: str) -> NamespaceSnapshot:
         """Return the snapshot with the objects and keys, also idle ones, whose names have a text in any case."""
         text = text.lower()
+        keyed_refs = [status.ref for status in snapshot.statuses if status.spec.keyed and not status.key]
         matches: list[Status] = []
+        for keys, _ in self._read_all(_all_keys, keyed_refs).values():
+            matches += [key for key in keys if _names_key(text, key.ref)]
         with suppress(Unavailable):  # the page says so, and shows the matches among the last known objects
-            for ref in [status.ref for status in snapshot.statuses if status.spec.keyed and not status.key]:
-                with suppress(Unreadable):
-                    keys, _ = self._read(_all_keys, ref)
-                    matches += [key for key in keys if _names_key(text, key.ref)]
             unread_refs = [ref for ref in self._unread_objects(snapshot) if text in ref.id]
-            for ref in unread_refs[:MAX_OBJECTS_FOUND]:
-                with suppress(Unreadable):
-                    snapshot = self._with_object(snapshot, ref)
+            snapshot = _with_objects(snapshot, self._read_all(read_object, unread_refs[:MAX_OBJECTS_FOUND]))
         return _extended(snapshot, matches)
-
-    def _with_object(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
-        """Return the snapshot with an object and its busiest keys, if it exists. Raises `Unavailable`."""
-        statuses, busy_count = self._read(read_object, ref)
-        busy_keys = {**snapshot.busy_keys, ref: busy_count} if busy_count else snapshot.busy_keys
-        return replace(_extended(snapshot, statuses), busy_keys=busy_keys)
 
     def _unread_objects(self, snapshot: NamespaceSnapshot) -> list[ObjectRef]:
         """Return the objects that are beyond the feed's limit. Raises `Unavailable`."""
@@ -109,6 +100,16 @@ class Lookups:
 
     def _read(self, reader: Reader, ref: ObjectRef) -> Reading:
         """Return what a reader finds: nothing if `ref` does not exist. Raises `Unavailable` without an earlier find."""
+        return self._client.driver.run(self._look_up(reader, ref))
+
+    def _read_all(self, reader: Reader, refs: Sequence[ObjectRef]) -> dict[ObjectRef, Reading]:
+        """Return what a reader finds for each object, except for those that cannot be read."""
+        lookups = [or_none(self._look_up(reader, ref), Unavailable, Unreadable) for ref in refs]
+        readings = self._client.driver.run(gather(lookups))
+        return {ref: reading for ref, reading in zip(refs, readings, strict=True) if reading}
+
+    def _look_up(self, reader: Reader, ref: ObjectRef) -> Flow[Reading]:
+        """Return the last result of a reader while that may be reused, or in an outage, and else a new one."""
         last = self._results.get((reader, ref))
         began = time.monotonic()
         if last and began < last.reuse_until:
@@ -116,7 +117,7 @@ class Lookups:
         try:
             if outage := self._outage():
                 raise Unavailable(outage)  # noqa: TRY301 - a known outage is handled as a new one is
-            reading = self._client.driver.run(reader(ref))
+            reading = yield from reader(ref)
         except NotFound:
             self._results.pop((reader, ref), None)
             return (), 0
@@ -144,22 +145,32 @@ def _extended(snapshot: NamespaceSnapshot, statuses: Iterable[Status]) -> Namesp
     return replace(snapshot, statuses=tuple(status_by_ref[ref] for ref in sorted(status_by_ref)))
 
 
-def _redis_keys(ref: ObjectRef) -> ObjectKeys:
-    return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+def _with_objects(snapshot: NamespaceSnapshot, readings: Mapping[ObjectRef, Reading]) -> NamespaceSnapshot:
+    """Return the snapshot with the objects and their busiest keys that `read_object` has found."""
+    statuses: list[Status] = []
+    busy_keys = dict(snapshot.busy_keys)
+    for ref, (object_statuses, busy_count) in readings.items():
+        statuses += object_statuses
+        if busy_count:
+            busy_keys[ref] = busy_count
+    return replace(_extended(snapshot, statuses), busy_keys=busy_keys)
 
 
 def _one_key(ref: ObjectRef) -> Flow[Reading]:
-    status = yield from READERS[Kind(ref.kind)](_redis_keys(ref), waiters=WAITERS_READ)
+    status = yield from read_with_waiters(ref)
     return [status], 0
 
 
 def _busy_keys(ref: ObjectRef) -> Flow[Reading]:
-    keys = _redis_keys(ref)
-    listing = yield from read_keys(keys, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
-    return listing.statuses, listing.busy
+    return _listed_keys(ref, busiest=keys_limit(Kind(ref.kind)))
 
 
 def _all_keys(ref: ObjectRef) -> Flow[Reading]:
-    keys = _redis_keys(ref)
-    listing = yield from read_keys(keys, 0, keys_limit(keys.kind), items=ITEMS_READ, waiters=WAITERS_READ)
+    return _listed_keys(ref, latest=keys_limit(Kind(ref.kind)))
+
+
+def _listed_keys(ref: ObjectRef, busiest: int = 0, latest: int = 0) -> Flow[Reading]:
+    listing = yield from read_keys(
+        keys_of(ref), busiest, latest, items=ITEMS_READ, waiters=WAITERS_READ, pages_at_once=PAGES_AT_ONCE
+    )
     return listing.statuses, listing.busy

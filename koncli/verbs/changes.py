@@ -7,18 +7,20 @@ lists have a limit, so a key can also enter or leave a list without a change of 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from itertools import compress
+from typing import TYPE_CHECKING, Final
 
 from koncli.follow import NO_CHANGE_DUE
 from koncli.output.formats import message
 from konductor_core.errors import NotFound
+from konductor_core.flows.protocol.gathering import gather, or_none
+from konductor_core.flows.protocol.objects import events, keys_of
 from konductor_core.flows.reading.key_lists import read_key_list, unlisted_count
-from konductor_core.flows.reading.snapshots import ARRIVALS_SHOWN, HOLDERS_SHOWN, LISTENERS_SHOWN
+from konductor_core.flows.reading.snapshots import ARRIVALS_SHOWN, HOLDERS_SHOWN, LISTENERS_SHOWN, read_status
 from konductor_core.models import PermitStatus
-from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -32,12 +34,11 @@ VOLATILE_FIELDS: Final = frozenset({"observedAt", "counters", "evaluatedAt", "as
 
 
 class ChangeTracker:
-    """Reads one object again and again, and returns what differs. `client` must have no run, which would name a key."""
+    """Reads one object again and again, and returns what differs."""
 
-    def __init__(self, client: Konductor, ref: ObjectRef) -> None:
+    def __init__(self, ref: ObjectRef) -> None:
         self.next_change_ms = NO_CHANGE_DUE
         """The milliseconds from the last read until time alone changes the object or a key."""
-        self._client = client
         self._ref = ref
         self._last_fields: dict[ObjectRef, dict[str, object] | None] = {}
         """The stable fields of the object, or of its listed keys, at the last read. None for an absent object."""
@@ -45,16 +46,16 @@ class ChangeTracker:
         """The server's time at the start of the last read, if that read has left keys out."""
         self._has_told_limit = False
 
-    def read(self) -> list[Change]:
+    def read(self) -> Flow[list[Change]]:
         """Return the changes since the last read, or at first the present state. Raises `Unavailable`.
 
         A keyed object is represented by its keys, as long as it has any.
         """
-        status = self._read_one(self._ref)
+        status = yield from or_none(read_status(self._ref), NotFound)
         listed: dict[ObjectRef, Status | None] = {self._ref: status}
         cut_at_ms = None
         if status and status.spec.keyed and not status.key:
-            key_statuses, is_cut = self._read_keys(status)
+            key_statuses, is_cut = yield from self._read_keys(status)
             if key_statuses:
                 listed = {key_status.ref: key_status for key_status in key_statuses}
             if is_cut:
@@ -62,9 +63,11 @@ class ChangeTracker:
 
         # A key that has left the list may be deleted, released, or only displaced by other keys.
         left_refs = [ref for ref in self._last_fields if ref.key and ref not in listed]
-        current = listed | {ref: self._read_one(ref) for ref in left_refs}
+        left_statuses = yield from gather(or_none(read_status(ref), NotFound) for ref in left_refs)
+        current = listed | dict(zip(left_refs, left_statuses, strict=True))
         fields = {ref: _stable_fields(ref_status) for ref, ref_status in current.items()}
-        changes = [(ref, current[ref]) for ref in current if self._has_changed(ref, current[ref], fields[ref])]
+        verdicts = yield from gather(self._has_changed(ref, current[ref], fields[ref]) for ref in current)
+        changes = list(compress(current.items(), verdicts))
 
         # Note the read only now. After an outage in between, the next read must find the same changes.
         self._last_fields = {ref: fields[ref] for ref in listed}
@@ -73,29 +76,31 @@ class ChangeTracker:
         self.next_change_ms = min((delay_ms for delay_ms in delays_ms if delay_ms >= 0), default=NO_CHANGE_DUE)
         return changes
 
-    def _has_changed(self, ref: ObjectRef, status: Status | None, fields: dict[str, object] | None) -> bool:
+    def _has_changed(self, ref: ObjectRef, status: Status | None, fields: dict[str, object] | None) -> Flow[bool]:
         if ref in self._last_fields:
             return fields != self._last_fields[ref]
         if status is None or not ref.key or self._cut_at_ms is None:
             return True
         # The last list was cut, so this key may be an old one that has only moved up.
-        return self._last_use_ms(status) >= self._cut_at_ms
+        last_use_ms = yield from self._last_use_ms(status)
+        return last_use_ms >= self._cut_at_ms
 
-    def _last_use_ms(self, status: Status) -> int:
+    def _last_use_ms(self, status: Status) -> Flow[int]:
         """Return the time of a key's creation, of its last event, or of its newest waiter, whichever is latest."""
+        last_events = yield from events(keys_of(status.ref), 1, None)
         times_ms = [status.created_ms]
-        times_ms += [event.at_ms for event in self._handle(status.ref).events(limit=1)]
+        times_ms += [event.at_ms for event in last_events]
         for list_name in ("waiters", "listeners"):  # a wait for an object to open begins without an event
             times_ms += [waiter.since_ms for waiter in getattr(status, list_name, ())]
         return max(times_ms)
 
-    def _read_keys(self, status: Status) -> tuple[tuple[Status, ...], bool]:
+    def _read_keys(self, status: Status) -> Flow[tuple[tuple[Status, ...], bool]]:
         """Return the listed keys of a keyed object, and whether it has further ones. The first time, tell the user."""
         # Use the limits of a single object's status, or a key's fields would depend on the way in which it was read.
         items, waiters = ARRIVALS_SHOWN, LISTENERS_SHOWN
         if isinstance(status, PermitStatus):
             items, waiters = HOLDERS_SHOWN, HOLDERS_SHOWN
-        listing = self._client.driver.run(read_key_list(status.ref, KEYS_WATCHED, items=items, waiters=waiters))
+        listing = yield from read_key_list(status.ref, KEYS_WATCHED, items=items, waiters=waiters)
         is_cut = unlisted_count(listing) > 0
         if is_cut and not self._has_told_limit:
             self._has_told_limit = True
@@ -104,17 +109,6 @@ class ChangeTracker:
                 "used last are watched; to watch another key, name it"
             )
         return listing.statuses, is_cut
-
-    def _read_one(self, ref: ObjectRef) -> Status | None:
-        """Return the status of an object or key, or None if it does not exist."""
-        try:
-            status: Status = self._handle(ref).status()
-        except NotFound:
-            return None
-        return status
-
-    def _handle(self, ref: ObjectRef) -> Any:  # noqa: ANN401 - the handle of any kind
-        return getattr(self._client, Kind(ref.kind).key)(ref.name, key=ref.key or None)
 
 
 def _stable_fields(status: Status | None) -> dict[str, object] | None:

@@ -85,9 +85,11 @@ def _add_delete(group: Group, kind: Kind) -> None:
     @click.pass_obj
     def delete(app: App, names: tuple[str, ...], *, ignore_not_found: bool) -> None:
         """Delete objects of this kind. Their waiters continue to wait, until the object is created again."""
+        from koncli.verbs.batches import resolve_all
         from koncli.verbs.objects import delete_objects
 
-        delete_objects(app, [app.target(kind, name) for name in names], ignore_not_found=ignore_not_found)
+        refs = resolve_all(app, [app.ref(kind, name) for name in names])
+        delete_objects(app, refs, ignore_not_found=ignore_not_found)
 
 
 def _add_reset(group: Group, kind: Kind) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from koncli.follow import Follower
 from koncli.output.formats import message, pad, width
 from koncli.output.views import view_of
+from koncli.verbs.batches import find_all
 from koncli.verbs.changes import ChangeTracker
 from konductor_core.errors import NotFound, WaitTimeout
 from konductor_core.values.durations import to_ms
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from koncli.app import App
     from koncli.verbs.changes import Change
     from konductor_core.errors import Unavailable
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -50,16 +52,16 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
     For a named object, the first list has its present state, or that of its listed keys.
     """
     deadline = None if timeout is None else time.monotonic() + to_ms(timeout) / 1000
-    client = app.client(whole=True)  # so that --run does not supply a key that the target lacks
     trackers: dict[ObjectRef, ChangeTracker] = {}
     pending: list[Change] = []
 
-    def read(kind_and_name: tuple[Kind, str]) -> int:
+    def read(kind_and_name: tuple[Kind, str]) -> Flow[int]:
         """Note the changes of one object. Return the ms until time alone changes it, or `NO_CHANGE_DUE`."""
         ref = target if target.name else app.ref(*kind_and_name)
         if ref not in trackers:
-            trackers[ref] = ChangeTracker(client, ref)
-        pending.extend(trackers[ref].read())
+            trackers[ref] = ChangeTracker(ref)
+        new_changes = yield from trackers[ref].read()
+        pending.extend(new_changes)
         return trackers[ref].next_change_ms
 
     def is_watched(kind_and_name: tuple[Kind, str]) -> bool:
@@ -67,8 +69,8 @@ def _change_batches(app: App, target: ObjectRef, timeout: str | None) -> Iterato
         return kind is target.kind and target.name in {"", name}
 
     follower = Follower(
-        client,
-        find=lambda: [(Kind(ref.kind), ref.name) for ref in app.find(target)],
+        app.client(whole=True),
+        find=lambda: [(Kind(ref.kind), ref.name) for ref in find_all(app, [target])],
         read=read,
         wants=is_watched,
     )

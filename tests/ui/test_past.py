@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import threading
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from koncli.follow import PARALLEL_READS
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
@@ -21,7 +19,6 @@ from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, 
 from konductor_core.values.identity import ObjectRef
 from tests.core.explain.past.events import EVENTS, OBJECTS
 from tests.support.past import remember
-from tests.support.servers import PATIENCE
 from tests.support.snapshots import MINUTE, NOW, barrier, mutex
 from tests.ui.serving import expect, queue, serve
 
@@ -112,20 +109,6 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
         found = histories.recent(statuses)
         assert reads(client) == before + 3
     assert [event.type for event in found[ObjectRef("Mutex", "etl", "a")]] == ["created", "granted", "released"]
-
-
-def test_histories_are_read_together_as_redis_may_be_far_away(k: Konductor, monkeypatch: pytest.MonkeyPatch) -> None:
-    refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(PARALLEL_READS)]
-    for ref in refs:
-        k.mutex(ref.name).define()
-    together, run = threading.Barrier(PARALLEL_READS, timeout=PATIENCE), k.driver.run
-
-    def run_together(flow):
-        together.wait()
-        return run(flow)
-
-    monkeypatch.setattr(k.driver, "run", run_together)
-    assert all(Histories(k, lambda: False).of(refs).values())
 
 
 def test_a_history_that_has_moved_on_far_is_read_without_a_gap(k: Konductor) -> None:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.opening.latches import LatchState
     from konductor_core.flows.protocol.objects import Defined
     from konductor_core.models import Check, GateSpec, GateStatus
-__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "wait"]
+__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "targets_of", "wait"]
 
 EVALUATE: Final = FUNCTIONS["gate_evaluate"]
 OVERRIDE: Final = FUNCTIONS["gate_override"]
@@ -106,11 +106,11 @@ def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, o
 
     start = ObjectRef(Kind.GATE, keys.namespace, keys.name)
     targets = gates_to_open(spec.conditions, keys.namespace)
-    stored_targets = (yield from _targets_of(start, keys.namespace)) if targets else []
+    stored_targets = (yield from targets_of(start, keys.namespace)) if targets else []
     search = CycleSearch(start, [target for target in targets if target not in stored_targets])
     while search.pending:
         gate = search.next()
-        search.add(gate, (yield from _targets_of(gate, keys.namespace)))
+        search.add(gate, (yield from targets_of(gate, keys.namespace)))
     if search.cycle:
         raise InvalidInput(
             f"{keys.id} would never open: {search.describe()}", hint="leave one of these conditions out of its gate"
@@ -118,7 +118,7 @@ def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, o
     return (yield from objects.define(keys, spec, labels, owner))
 
 
-def _targets_of(gate: ObjectRef, own_namespace: str) -> Flow[list[ObjectRef]]:
+def targets_of(gate: ObjectRef, own_namespace: str) -> Flow[list[ObjectRef]]:
     """Return the gates that a gate waits for; none if it does not exist, or if another namespace may not be read."""
     from konductor_core.conditions.cycles import gates_to_open
 

@@ -219,7 +219,7 @@ def test_watching_prints_no_row_for_an_object_that_was_read_again_and_has_not_ch
 
         def follow(self, _tell):
             for _ in range(2):
-                yield self._read((Kind.BARRIER, "b"))
+                yield cli.k.driver.run(self._read((Kind.BARRIER, "b")))
 
     cli.k.barrier("b").define(1)
     monkeypatch.setattr(watch, "Follower", Twice)

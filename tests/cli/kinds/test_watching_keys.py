@@ -16,9 +16,9 @@ def tracking(cli, kind):
     whole = handle(cli, kind)
     used_ms = whole.status().now_ms
     until(lambda: whole.status().now_ms > used_ms, "the first read is later than the last use")
-    tracker = ChangeTracker(cli.k, whole.resolve())
-    tracker.read()
-    return lambda: {ref.key: status.phase if status else "absent" for ref, status in tracker.read()}
+    tracker = ChangeTracker(whole.resolve())
+    cli.k.driver.run(tracker.read())
+    return lambda: {ref.key: status.phase if status else "absent" for ref, status in cli.k.driver.run(tracker.read())}
 
 
 @pytest.fixture

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import re
-import threading
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
-from koncli.follow import FINISH_AGAIN_SECONDS, SLOW_READ_SECONDS, Follower
+from koncli.follow import FINISH_AGAIN_SECONDS, Follower
 from koncli.output.events import ObjectEvent
 from koncli.output.formats import width
 from koncli.screen.board import Board, Frame, Seen
 from koncli.screen.layout import Column, cut, fit, page, plain, share
 from koncli.screen.sections import head, sections
-from konductor_core import Konductor
 from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods
@@ -27,7 +25,6 @@ from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.cli.reports import modules
 from tests.core.explain.live.given import check
-from tests.support.servers import PATIENCE
 from tests.support.snapshots import barrier, group, listener, mutex, permits
 
 if TYPE_CHECKING:
@@ -252,23 +249,6 @@ def test_a_server_that_is_away_at_the_start_is_an_error(cli: Cli) -> None:
     failed = cli("top", KONDUCTOR_REDIS_URL="redis://127.0.0.1:1", KONDUCTOR_RETRIES="0")
     assert failed.code == 5
     assert "cannot be reached" in failed.error
-
-
-def test_the_objects_of_a_far_away_redis_are_read_at_the_same_time(url: str) -> None:
-    found = [(Kind.MUTEX, name) for name in ("a", "b", "c")]
-    both, read = threading.Barrier(2, timeout=PATIENCE), []
-
-    def far(key: tuple[Kind, str]) -> int:
-        if key == found[0]:
-            threading.Event().wait(2 * SLOW_READ_SECONDS)
-        else:
-            both.wait()
-        read.append(key)
-        return -1
-
-    with Konductor(url) as k:
-        Follower(k, lambda: found, far, at_once=2).read_all()
-    assert sorted(read) == found
 
 
 def test_a_pod_with_wait_for_appears_without_a_nudge_and_counts_as_a_waiter(cli, now):
