@@ -30,7 +30,7 @@ from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.graph import WaitGraph
@@ -41,6 +41,9 @@ if TYPE_CHECKING:
 __all__ = ["Chain", "Link"]
 
 LinkType = Literal["object", "wait", "ahead", "holder", "condition", "note"]
+
+type _Walk = Iterator[_Walk]
+"""A part of the walk. It adds its own links, and yields each further part that must be walked before it goes on."""
 
 LINKS_MOST: Final = 60
 """The most links of a chain. A note replaces the rest."""
@@ -83,6 +86,16 @@ class Chain:
             more = "the chain is longer than is shown here: explain one of these by its name"
             self.links.append(Link(depth=0, type="note", text=more))
 
+    def _walk(self, start: _Walk) -> None:
+        """Walk depth first until the chain is full. A chain may be longer than Python's stack is deep."""
+        unfinished_parts = [start]
+        while unfinished_parts and len(self.links) <= LINKS_MOST:
+            next_part = next(unfinished_parts[-1], None)
+            if next_part is None:
+                unfinished_parts.pop()
+            else:
+                unfinished_parts.append(next_part)
+
     def _first_visit(self, what: object) -> bool:
         """Mark something as followed, and return whether it was not marked before."""
         is_new = what not in self._followed
@@ -95,13 +108,13 @@ class Chain:
         """Follow a holder's waits, and list its leases."""
         if not self._first_visit(name):
             return
-        self._follow_waits(name, 0)
+        self._walk(self._follow_waits(name, 0))
         pods = {name, *(held.actor for held in self._graph.held_by(name))}
         if not self.obstacles(pods, 0) and not self._graph.waits_of(name):
             self._add(0, "note", f"{name} waits for nothing", holder=name)
         for held in self._graph.held_by(name):
             if (name, held.ref) not in self._followed:
-                self._lease(held, 1)
+                self._walk(self._lease(held, 1))
 
     def obstacles(self, names: Iterable[str], depth: int) -> bool:
         """Say why these pods or Jobs cannot start, unless that was said before. Return whether any of them cannot."""
@@ -119,10 +132,10 @@ class Chain:
         """Describe an object, and follow what blocks its waiters."""
         self._add(0, "object", f"{ref.id}: {sentences.standing(self._graph, ref)}", object=ref.id)
         waits = self._graph.waiting_for(ref)
-        self._reasons(ref, 1, self._graph.conditions_on(ref))
+        self._walk(self._reasons(ref, 1, self._graph.conditions_on(ref)))
         for wait in waits[:WAITERS_SHOWN]:
             if self._first_visit(wait.holder):
-                self._wait(wait, 1, described=ref)
+                self._walk(self._wait(wait, 1, described=ref))
         has_denied_pods = self.obstacles([obstacle.who for obstacle in self._graph.denied_at(ref)], 1)
         if not waits and not has_denied_pods:
             self._add(1, "note", f"nothing waits for {ref.id}", object=ref.id)
@@ -132,7 +145,7 @@ class Chain:
 
     # ------------------------------------------------------------------------ a wait
 
-    def _wait(self, wait: Wait, depth: int, described: ObjectRef | None = None) -> None:
+    def _wait(self, wait: Wait, depth: int, described: ObjectRef | None = None) -> _Walk:
         """Describe and follow a wait, and the others of its request.
 
         `described` is an object whose state the chain has just given. A wait for it that is in no queue does not repeat
@@ -150,13 +163,13 @@ class Chain:
                 is_reason_known = True
             text = sentences.waiting(self._graph, part, with_reason=not is_reason_known)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
-            self._waiter_ahead(part, depth + 1)
+            yield self._waiter_ahead(part, depth + 1)
             if self._graph.is_capped(part):
-                self._holders_at_cap(part, depth + 1)
+                yield self._holders_at_cap(part, depth + 1)
             else:
-                self._reasons(part.ref, depth + 1, [part.condition] if part.condition else [])
+                yield self._reasons(part.ref, depth + 1, [part.condition] if part.condition else [])
 
-    def _waiter_ahead(self, wait: Wait, depth: int) -> None:
+    def _waiter_ahead(self, wait: Wait, depth: int) -> _Walk:
         """Name the waiter at the head of the queue, if it blocks this one."""
         for first in self._graph.ahead_of(wait):
             # If its namespace's cap keeps this wait back, skip the waiters of other namespaces: they are not the cause.
@@ -164,30 +177,30 @@ class Chain:
                 text = sentences.ahead(self._graph, first, wait.place.priority)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)
                 if self._first_visit(first.holder):
-                    self._follow_waits(first.holder, depth + 1, but=first.request)
+                    yield self._follow_waits(first.holder, depth + 1, but=first.request)
                 return
 
-    def _holders_at_cap(self, wait: Wait, depth: int) -> None:
+    def _holders_at_cap(self, wait: Wait, depth: int) -> _Walk:
         """List the holders of the waiter's own namespace, unless those of the object were listed."""
         if wait.ref not in self._followed and self._first_visit((wait.ref, wait.namespace)):
             held = self._graph.held_in(wait.ref, wait.namespace)
-            self._holders(wait.ref, depth, held, len(held))
+            yield self._holders(wait.ref, depth, held, len(held))
 
-    def _follow_waits(self, holder: str, depth: int, but: str = "") -> None:
+    def _follow_waits(self, holder: str, depth: int, but: str = "") -> _Walk:
         """Follow a holder's own waits, except for one request."""
         requests = {wait.request: wait for wait in self._graph.waits_of(holder) if wait.request != but}
         for wait in requests.values():
-            self._wait(wait, depth)
+            yield self._wait(wait, depth)
 
     # ----------------------------------------------------------------------- an object
 
-    def _reasons(self, ref: ObjectRef, depth: int, conditions: Iterable[Unmet] = ()) -> None:
+    def _reasons(self, ref: ObjectRef, depth: int, conditions: Iterable[Unmet] = ()) -> _Walk:
         """List what keeps an object from being free, from opening, or from meeting some conditions of `wait-for`."""
         status = self._graph.statuses.get(ref)
         for condition in conditions:
             if status is None and self._first_visit((ref, condition)):
-                self._behind_condition(ref, condition, depth)
-        self._work_due_at(ref, depth)
+                yield self._behind_condition(ref, condition, depth)
+        yield self._work_due_at(ref, depth)
         if status is None or not self._first_visit(ref):
             return
         self.obstacles(self._unable_to_start(status), depth)
@@ -195,23 +208,23 @@ class Chain:
             self._add(depth, "note", sentences.idle(job), holder=job.name)
         match status:
             case PermitStatus():
-                self._holders(ref, depth, self._graph.held[ref], status.holders_total)
+                yield self._holders(ref, depth, self._graph.held[ref], status.holders_total)
             case BarrierStatus():
-                self._missing_arrivals(status, depth)
+                yield self._missing_arrivals(status, depth)
             case WaitGroupStatus():
                 members = {wait.root for wait in self._graph.waits_of_outstanding(status)}
                 for member in sorted(members)[:HOLDERS_SHOWN]:
-                    self._follow(member, depth)
+                    yield self._follow(member, depth)
             case GateStatus():
-                self._conditions(status, depth)
+                yield self._conditions(status, depth)
 
-    def _work_due_at(self, ref: ObjectRef, depth: int) -> None:
+    def _work_due_at(self, ref: ObjectRef, depth: int) -> _Walk:
         """If an object is a key that nothing has used yet, follow the waits of the Jobs that will arrive there."""
         if self._graph.is_unused_key(ref) and self._first_visit((ref, "due")):
             for work in self._graph.work_due_at(ref)[:MISSING_FOLLOWED]:
-                self._follow_workload(work, depth)
+                yield self._follow_workload(work, depth)
 
-    def _behind_condition(self, ref: ObjectRef, condition: Unmet, depth: int) -> None:
+    def _behind_condition(self, ref: ObjectRef, condition: Unmet, depth: int) -> _Walk:
         """Follow the object of a `wait-for` to the refusals and the waits of its own pods."""
         if condition.outlook == "absent":  # a Job of that name, if there is one, belongs to another run
             return
@@ -220,17 +233,17 @@ class Chain:
             # The graph knows a Job or a pod by its bare name, and any other workload as `KIND/NAME`.
             workload = ref.name if ref.kind in {"Job", "Pod"} else ref.id
             for name in condition.jobs or (workload,):
-                self._follow_workload(name, depth)
+                yield self._follow_workload(name, depth)
         elif pod := pod_in_the_way(self._graph, condition):
             for wait in own_waits(self._graph, condition, pod)[:1]:
-                self._follow(wait.holder, depth)
+                yield self._follow(wait.holder, depth)
 
-    def _follow_workload(self, name: str, depth: int) -> None:
+    def _follow_workload(self, name: str, depth: int) -> _Walk:
         """Follow the first few pods of a Job or other workload that wait themselves."""
         holders = sorted(self._graph.names().get(name, ()))
         waiting_holders = [holder for holder in holders if self._graph.waits_of(holder)]
         for holder in waiting_holders[:MISSING_FOLLOWED]:
-            self._follow(holder, depth)
+            yield self._follow(holder, depth)
 
     def _unable_to_start(self, status: Status) -> set[str]:
         """Return the pods and Jobs that an object may be waiting for, and that cannot start."""
@@ -246,7 +259,7 @@ class Chain:
             }
         return names | {obstacle.who for obstacle in graph.refused_for(status.ref)}
 
-    def _holders(self, ref: ObjectRef, depth: int, leases: list[Held], total: int) -> None:
+    def _holders(self, ref: ObjectRef, depth: int, leases: list[Held], total: int) -> _Walk:
         """Describe and follow the first few leases of an object. `total` also counts those that were not read."""
         status = self._graph.statuses[ref]
         if isinstance(status, PermitStatus) and status.namespaces and self._first_visit((ref,)):
@@ -255,13 +268,13 @@ class Chain:
         # Holders that wait themselves come first: they are the reason. The others are in order of expiry.
         leases = sorted(leases, key=lambda held: not self._graph.waits_of(held.holder))
         for held in leases[:HOLDERS_SHOWN]:
-            self._lease(held, depth)
-            self._follow(held.actor if held.lease.process else held.holder, depth + 1)
+            yield self._lease(held, depth)
+            yield self._follow(held.actor if held.lease.process else held.holder, depth + 1)
         if total > HOLDERS_SHOWN:
             more = total - HOLDERS_SHOWN
             self._add(depth, "note", f"{more} more {'holds' if more == 1 else 'hold'} {ref.id}", object=ref.id)
 
-    def _lease(self, held: Held, depth: int) -> None:
+    def _lease(self, held: Held, depth: int) -> _Walk:
         """Describe a lease, and what keeps it from ending: its pods' troubles and waits, and a hold's barrier."""
         lease = held.lease
         self._followed.add((held.holder, held.ref))
@@ -285,10 +298,10 @@ class Chain:
         if barrier := self._graph.barrier_of(held):
             standing = sentences.standing(self._graph, barrier.ref)
             self._add(depth + 1, "object", f"{barrier.ref.id}: {standing}", object=barrier.ref.id)
-            self._reasons(barrier.ref, depth + 2)
+            yield self._reasons(barrier.ref, depth + 2)
         waiting_members = [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)]
         for pod in waiting_members[:HOLDERS_SHOWN]:
-            self._follow(pod, depth + 1)
+            yield self._follow(pod, depth + 1)
 
     def _hold_record(self, held: Held, depth: int) -> None:
         """Name the run and the steps of a hold, and the pods that wait to replace others."""
@@ -305,14 +318,14 @@ class Chain:
             for pod in replacements[:WAITERS_SHOWN]:
                 self._add(depth, "note", sentences.replacing(hold, pod), holder=held.holder)
 
-    def _follow(self, name: str, depth: int) -> None:
+    def _follow(self, name: str, depth: int) -> _Walk:
         """Follow the waits of a name. If it was followed before, only mention them."""
         if self._first_visit(name):
-            self._follow_waits(name, depth)
+            yield self._follow_waits(name, depth)
         elif waits := self._graph.waits_of(name):
             self._add(depth, "note", f"{name} itself waits for {_object_names(waits)}, as said above", holder=name)
 
-    def _missing_arrivals(self, status: BarrierStatus, depth: int) -> None:
+    def _missing_arrivals(self, status: BarrierStatus, depth: int) -> _Walk:
         """Name the holders and waiters of the namespace that have not arrived: they may be the missing ones."""
         if status.phase != "Waiting":
             return
@@ -322,9 +335,9 @@ class Chain:
         if is_guess:
             self._add(depth, "note", f"the missing may include {sentences.named(others)}", object=status.ref.id)
         for name in waiting[:MISSING_FOLLOWED]:
-            self._follow(name, depth + 1 if is_guess else depth)
+            yield self._follow(name, depth + 1 if is_guess else depth)
 
-    def _conditions(self, status: GateStatus, depth: int) -> None:
+    def _conditions(self, status: GateStatus, depth: int) -> _Walk:
         """Describe and follow each unmet condition of a waiting gate."""
         if status.phase != "Waiting":
             return
@@ -333,7 +346,7 @@ class Chain:
             wanted = f"at least {check.value}" if check.value else check.state
             where = "" if check.namespace == status.namespace else f" of namespace {check.namespace}"
             self._add(depth, "condition", f"it needs {what}{where} {wanted}: {check.message}", object=what)
-            self._reasons(check.ref, depth + 1)
+            yield self._reasons(check.ref, depth + 1)
 
 
 def _object_names(waits: list[Wait]) -> str:

@@ -190,6 +190,8 @@ class Reduction:
         self._ending_waits: set[tuple[ObjectRef, str]] = set()
         """The object and the request ID of each wait that is known to end."""
         self._missing_cache: dict[tuple[ObjectRef, ObjectRef, bool], list[Wait]] = {}
+        self._behind_gates_cache: dict[ObjectRef, list[ObjectRef]] = {}
+        self._steps_cache: dict[str, list[Step]] = {}
         self._deadlocked = set(self._waits)
         """The actors that are not known to proceed. At first, these are all that wait."""
         self._queues_to_serve: list[ObjectRef] = []
@@ -220,7 +222,7 @@ class Reduction:
             self._serve(self._queues_to_serve.pop())
         for listeners in (*self.graph.listeners.values(), self._hold_waits):
             for wait in listeners:
-                if not self._will_end(wait) and not any(self._latch_blockers(wait, wait.ref, set())):
+                if not self._will_end(wait) and not any(self._latch_blockers(wait)):
                     self._mark_ending(wait)
         return len(self._deadlocked) < before
 
@@ -283,7 +285,7 @@ class Reduction:
         """Return a step for each deadlocked actor that blocks a wait: holders, and the first waiter ahead of it."""
         status = self.graph.statuses.get(wait.ref)
         if wait.place is None or not isinstance(status, PermitStatus):
-            return list(self._latch_blockers(wait, wait.ref, set()))
+            return list(self._latch_blockers(wait))
         holders = self._blocking_holders(wait, wait.ref)
         same_namespace = [step for step in holders if step.held and step.held.lease.namespace == wait.namespace]
         if self._is_at_cap(wait, _held_permits(same_namespace)):
@@ -307,28 +309,43 @@ class Reduction:
             if self._blocks(wait, self.actor(held))
         ]
 
-    def _latch_blockers(self, wait: Wait, ref: ObjectRef, seen: set[ObjectRef]) -> Iterator[Step]:
-        """Yield a step for each deadlocked actor that keeps an object from opening, for a wait that is in no queue.
-
-        A gate is followed to the objects of its conditions. `seen` ends that search if gates depend on each other.
-        """
-        status = self.graph.statuses.get(ref)
-        if status is None or ref in seen:
-            return
+    def _latch_blockers(self, wait: Wait) -> Iterator[Step]:
+        """Yield a step for each deadlocked actor that keeps an object from opening, for a wait that is in no queue."""
         if wait.condition and wait.condition.check.state not in PENDING_STATES:
             return
-        seen.add(ref)
-        match status:
-            case PermitStatus():
+        for ref in self._behind_gates(wait.ref):
+            status = self.graph.statuses[ref]
+            if isinstance(status, PermitStatus):
                 steps = self._blocking_holders(wait, ref)
                 if ref.kind != Kind.SEMAPHORE or not fits(status, 1, _held_permits(steps)):
                     yield from steps
-            case GateStatus():
-                for condition in unmet(status):
-                    if condition.state in PENDING_STATES:
-                        yield from self._latch_blockers(wait, condition.ref, seen)
-            case _ if not self.certain:
+            elif not self.certain:
                 yield from self._missing_participants(wait, ref, status)
+
+    def _behind_gates(self, start: ObjectRef) -> list[ObjectRef]:
+        """Return the object `start`, or for a gate the other objects that it needs, also through further gates.
+
+        Objects that do not exist are left out. The search is depth first, and its result is cached, or each waiter
+        of a chain of gates would walk the whole chain.
+        """
+        if start not in self._behind_gates_cache:
+            needed: dict[ObjectRef, None] = {}
+            seen = set()
+            todo = [start]
+            while todo:
+                ref = todo.pop()
+                status = self.graph.statuses.get(ref)
+                if status is None or ref in seen:
+                    continue
+                seen.add(ref)
+                if ref in self._behind_gates_cache:
+                    needed |= dict.fromkeys(self._behind_gates_cache[ref])
+                elif isinstance(status, GateStatus):
+                    todo += [check.ref for check in reversed(unmet(status)) if check.state in PENDING_STATES]
+                else:
+                    needed[ref] = None
+            self._behind_gates_cache[start] = list(needed)
+        return self._behind_gates_cache[start]
 
     def _missing_participants(self, wait: Wait, ref: ObjectRef, status: Status) -> Iterator[Step]:
         """Yield a step for each deadlocked actor that a barrier or a wait group probably waits for."""
@@ -382,8 +399,7 @@ class Reduction:
         steps: dict[str, Step] = {}
 
         def blocker_of(waiter: str, path: dict[str, int]) -> str | None:
-            stuck_waits = [wait for wait in self._waits[waiter] if not self._will_end(wait)]
-            choices = [step for wait in stuck_waits for step in self.blockers(wait)]
+            choices = self._steps_from(waiter)
             if not choices:
                 return None
             # The shortest cycle: back to the first actor if possible, else to any that is on the path.
@@ -391,6 +407,13 @@ class Reduction:
             return steps[waiter].blocker
 
         return tuple(steps[waiter] for waiter in cycle_from(actor, blocker_of))
+
+    def _steps_from(self, actor: str) -> list[Step]:
+        """Return what blocks each stuck wait of an actor. Many searches may pass through one long cycle."""
+        if actor not in self._steps_cache:
+            stuck_waits = [wait for wait in self._waits[actor] if not self._will_end(wait)]
+            self._steps_cache[actor] = [step for wait in stuck_waits for step in self.blockers(wait)]
+        return self._steps_cache[actor]
 
 
 def cycle_from[T](node: T | None, successor: Callable[[T, dict[T, int]], T | None]) -> list[T]:
