@@ -28,7 +28,8 @@ FOREIGN_KEY: Final = keys.index("_doctor")
 def controller(probe: Probe) -> Finding:
     """Try the commands, keys and channels of the controller, without effect."""
     # A namespace's user is not meant to run the controller, so its lack of rights is no failure.
-    refusals = {command: refusal for command in REQUIRED if (refusal := _refusal(probe, (command, probe.key)))}
+    forbidden = _forbidden(probe, [(command, probe.key) for command in REQUIRED])
+    refusals = {REQUIRED[position]: refusal for position, refusal in forbidden.items()}
     if sum(refusal.denied for refusal in refusals.values()) == len(REQUIRED):
         return _other_user(f"it may not run {', '.join(REQUIRED)}")
     if _refusal(probe, ("GET", FOREIGN_KEY), FOREIGN_KEY):
@@ -46,7 +47,8 @@ def controller(probe: Probe) -> Finding:
         return bad(f"the controller cannot work without {', '.join(missing_required)}", remedy)
 
     # What it can work without, but worse.
-    missing_optional = [trial for trial in administration.trials(probe.key) if _refusal(probe, trial.words)]
+    trials = administration.trials(probe.key)
+    missing_optional = [trials[position] for position in _forbidden(probe, [trial.words for trial in trials])]
     if not _may_subscribe(probe):
         missing_optional.append(SUBSCRIPTION)
     if missing_optional:
@@ -60,6 +62,12 @@ def _other_user(reason: str) -> Finding:
     """Return the finding for a user that is not meant for the controller."""
     remedy = "run koncli doctor as the controller's user; docs/external-redis.md has its ACL rule"
     return hidden(f"this is not a user for the controller: {reason}", remedy)
+
+
+def _forbidden(probe: Probe, commands: list[tuple[str, ...]]) -> dict[int, RefusedError]:
+    """Send commands together; return the error of each that is disabled or denied, by its position."""
+    refusals = enumerate(probe.refusals(commands))
+    return {position: refusal for position, refusal in refusals if refusal and refusal.forbidden}
 
 
 def _refusal(probe: Probe, words: tuple[str, ...], key: str = "") -> RefusedError | None:

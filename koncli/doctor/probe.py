@@ -5,6 +5,7 @@ In a Redis Cluster, they go to the server that has the namespace's keys.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,14 +13,17 @@ from redis.exceptions import NoPermissionError, RedisError, ResponseError
 
 from konductor_core.drivers.eviction import info_fields
 from konductor_core.drivers.failures import cannot_load, is_unsupported, lacks_functions
+from konductor_core.drivers.pipelines import Pipeline
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage import keys
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from konductor_core.client import Konductor
     from konductor_core.drivers._sync.server import Server
     from konductor_core.errors import KonductorError
-    from konductor_core.flows.protocol.steps import Call
+    from konductor_core.flows.protocol.steps import Call, Words
 
 ASK_AN_ADMINISTRATOR: Final = "run koncli doctor as an administrator of the server"
 
@@ -73,7 +77,7 @@ class Probe:
         """Send `COMMAND KEY` to the server that has `key`, a key outside the namespace, and return the reply."""
         return self.perform(Command((command, key)), key)
 
-    def perform(self, step: Call | Command, key: str = "") -> Any:  # noqa: ANN401 - as above
+    def perform(self, step: Call | Command | Pipeline, key: str = "") -> Any:  # noqa: ANN401 - as above
         """Send a command, or run a script as the drivers do, and return the reply."""
         server = self.server(key)
         try:
@@ -82,6 +86,22 @@ class Probe:
             raise RefusedError(error, self.failure(error)) from None
         except (RedisError, OSError) as error:
             raise self.failure(error) from None
+
+    def refusals(self, commands: Sequence[Words]) -> list[RefusedError | None]:
+        """Send commands in one round trip, and return the server's refusal of each, if any."""
+        pipeline = Pipeline({position: Command(words) for position, words in enumerate(commands)})
+        with suppress(RefusedError):  # a refusal that may pass leaves its command unanswered, and is repeated below
+            self.perform(pipeline)
+        refusals: list[RefusedError | None] = [None] * len(commands)
+        for position, reply in pipeline.replies.items():
+            if isinstance(reply, ResponseError):
+                refusals[position] = RefusedError(reply, self.failure(reply))
+        for position, command in pipeline.unanswered.items():
+            try:
+                self.perform(command)
+            except RefusedError as refused:
+                refusals[position] = refused
+        return refusals
 
     def failure(self, error: Exception) -> KonductorError:
         """Convert an error of the connection or the server to a `KonductorError` with a remedy."""

@@ -42,21 +42,24 @@ def rights(probe: Probe) -> Finding:
     """Try every command that Konductor needs."""
     placeholders = {"K": probe.key, "INDEX": keys.index(probe.namespace)}
     tried = [*TRIED, "wait 0 1"] if probe.settings.min_replicas else TRIED  # without a number, `replicas` tries WAIT
-    errors_by_command: dict[str, str] = {}
+    commands = []
+    for line in tried:
+        name, *arguments = line.split()
+        commands.append((name.upper(), *(placeholders.get(word, word) for word in arguments)))
     try:
-        for words in tried:
-            command, *arguments = words.split()
-            try:
-                probe.ask(command.upper(), *(placeholders.get(word, word) for word in arguments))
-            except RefusedError as refused:
-                if not refused.forbidden:
-                    return _refused(refused)
-                errors_by_command[command] = str(refused)
-                if command == "unlink":
-                    break  # the scratch key cannot be deleted, so the next commands would find it with the wrong type
+        # If the scratch key cannot be deleted, the next commands would find it with the wrong type.
+        refusals = probe.refusals(commands[:1])
+        if not any(refusals):
+            refusals += probe.refusals(commands[1:])
     finally:
         with suppress(RefusedError):
             probe.ask("UNLINK", probe.key)
+    errors_by_command: dict[str, str] = {}
+    for (name, *_), refused in zip(commands, refusals, strict=False):
+        if refused and not refused.forbidden:
+            return _refused(refused)
+        if refused:
+            errors_by_command[name.lower()] = str(refused)
     if errors_by_command:
         return _denied(probe, errors_by_command)
     return good(f"this user may do all that Konductor does in namespace {probe.namespace}")

@@ -157,3 +157,7 @@ def test_the_feeds_of_top_and_the_web_ui_take_few_round_trips(cli, proxy):
             before = proxy.round_trips
             read()
             assert 0 < proxy.round_trips - before <= MAX_ROUND_TRIPS
+
+
+def test_doctor_tries_its_commands_in_few_round_trips(far):
+    assert "may do all that Konductor does" in far("doctor").out
