@@ -1,6 +1,7 @@
 """The graph of a pipeline has one arrow for each link, and each box has the state of its Job."""
 
 import re
+import sys
 from dataclasses import replace
 from itertools import combinations
 
@@ -8,7 +9,7 @@ import pytest
 
 from koncli.ui.uses import Use
 from koncli.ui.views import pipeline
-from koncli.ui.views.graph import draw
+from koncli.ui.views.graph import MAX_UNTANGLED_BOXES, draw
 from tests.support.snapshots import barrier, group
 from tests.ui.pages import state
 
@@ -54,3 +55,9 @@ def test_the_unfinished_members_of_a_wait_group_work(phase, key):
 def test_a_member_works_although_it_has_arrived_at_a_barrier_unless_it_waits():
     shown = boxes(group(("eu", "us")), barrier("b", 4, arrived=("eu", "us", "asia"), waiters=("us",)))
     assert shown == {"eu": ("works", "works"), "us": ("waits", "waits"), "asia": ("arrived", "arrived")}
+
+
+def test_a_graph_with_very_many_boxes_is_not_given_to_the_layout_package(monkeypatch):
+    monkeypatch.setitem(sys.modules, "fast_sugiyama", object())
+    uses = [Use(f"job/{n + 1}", f"job/{n}", "waits") for n in range(MAX_UNTANGLED_BOXES)]
+    assert len({box.x for box in draw(uses, {}).boxes}) == len(uses) + 1

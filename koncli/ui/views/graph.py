@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from importlib import import_module
+from itertools import accumulate
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from koncli.ui.uses import split_selector
@@ -45,6 +46,8 @@ LAYERS_PER_SCREEN: Final = 7
 """The number of layers that fit next to each other on most screens. Components share this width."""
 MAX_SEPARATE_JOBS: Final = 6
 """If more jobs than this have the same uses and the same tone, they share one box."""
+MAX_UNTANGLED_BOXES: Final = 1_000
+"""The most boxes that fast-sugiyama lays out. Its time grows with the square of their number."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +239,7 @@ class _Layout:
         edges = [(node_of[source], node_of[target]) for source, target in arrows]
         components: list[Any] = []  # the library's types allow names for nodes
         if edges:
-            components = _layout_module().from_edges(edges, vertex_spacing=BOX_HEIGHT + GAP_Y)
+            components = _layout_module(len(names)).from_edges(edges, vertex_spacing=BOX_HEIGHT + GAP_Y)
         places = _arrange_components([positions for positions, *_ in components])
 
         # Make each layer as wide as its widest box, which gives the x of its nodes.
@@ -245,7 +248,8 @@ class _Layout:
         widths = [MIN_BOX_WIDTH] * (last_layer + 1)
         for name, layer in layer_of.items():
             widths[layer] = max(widths[layer], needed_widths[name])
-        layer_xs = [MARGIN + sum(widths[:layer]) + layer * GAP_X + width / 2 for layer, width in enumerate(widths)]
+        left_edges = accumulate((width + GAP_X for width in widths), initial=MARGIN)
+        layer_xs = [left + width / 2 for left, width in zip(left_edges, widths, strict=False)]
         point_of = {node: (layer_xs[layer], y) for node, (layer, y) in places.items()}
 
         self.widths = {name: widths[layer] for name, layer in layer_of.items()}
@@ -275,8 +279,10 @@ class _Layout:
         return path
 
 
-def _layout_module() -> ModuleType:
-    """Return fast-sugiyama, or our plainer substitute where that is not installed."""
+def _layout_module(box_count: int) -> ModuleType:
+    """Return fast-sugiyama, or our plainer substitute for a very large graph, or where that is not installed."""
+    if box_count > MAX_UNTANGLED_BOXES:
+        return layers
     try:
         return import_module("fast_sugiyama")
     except ImportError:
