@@ -19,7 +19,7 @@ LIFECYCLE_SEEDS ?= $(shell now=$$(date +%s); echo $$now-$$((now + 3000)))
 MUTANTS ?= *
 MUTANTS_SAMPLE ?= 400
 MUTANTS_SEED := $(shell date +%s)
-.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-lifecycles test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-lifecycles test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page bench-sizes pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -203,6 +203,9 @@ bench-failover: $(VENV)/.all tools ## measure how long grants stop in a failover
 
 bench-page: $(VENV)/.all ## measure how soon a browser shows the page of koncli ui, and what that costs Redis
 	$(BIN)/python -m benchmarks.page $(BENCH_ARGS)
+
+bench-sizes: $(VENV)/.all ## measure each koncli command at a usual size and at ten times that, for about three minutes
+	$(BIN)/python -m benchmarks.sizes $(BENCH_ARGS)
 
 measure-loss: $(VENV)/.all ## measure what a failover loses by default, and with KONDUCTOR_MIN_REPLICAS=0; ROUNDS=10
 	$(BIN)/python -m tests.faults.measure $(ROUNDS)

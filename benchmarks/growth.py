@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core import Konductor
     from konductor_core.handles._sync.permits import Semaphore
 
-__all__ = ["TITLE", "run"]
+__all__ = ["TITLE", "run", "send_requests"]
 
 TITLE: Final = "Growth"
 BATCH: Final = 1_000
@@ -33,7 +33,7 @@ def _ask(name: str, holder: str) -> AcquireRequest:
     return AcquireRequest((ObjectKeys(NAMESPACE, Kind.SEMAPHORE, name),), (1,), holder, owner=Owner(), ttl_ms=None)
 
 
-def _send(client: redis.Redis, asks: Iterable[AcquireRequest]) -> None:
+def send_requests(client: redis.Redis, asks: Iterable[AcquireRequest]) -> None:
     """Ask for all of these as waiters do, without waiting, many at a time."""
     pipeline = client.pipeline(transaction=False)
     for ask in asks:
@@ -61,7 +61,7 @@ def _holders(place: Place, client: redis.Redis, k: Konductor) -> list[Line]:
     for count in counts:
         semaphore = k.semaphore(f"held-by-{count}")
         semaphore.define(count + 1, ttl="1h")
-        _send(client, (_ask(semaphore.name, f"holder-{number}") for number in range(count)))
+        send_requests(client, (_ask(semaphore.name, f"holder-{number}") for number in range(count)))
         contenders[f"acquire+release beside {count:,} holders"] = partial(_pair, semaphore)
     seconds = interleave(contenders, rounds=place.options.rounds(60, 15), each=30)
     lines = [line(name, [each * 1e6 for each in times], "µs") for name, times in seconds.items()]
@@ -86,7 +86,7 @@ class _Queue:
         names = [f"waiter-{number}" for number in range(self._next, self._next + count)]
         self._next += count
         self._holders.extend(names)
-        _send(self._client, (_ask(self._semaphore.name, name) for name in names))
+        send_requests(self._client, (_ask(self._semaphore.name, name) for name in names))
 
     def release(self) -> float:
         """Return the seconds that a release took, which grants to the next."""
