@@ -26,6 +26,7 @@ from benchmarks.peers import PY_LOCK
 from benchmarks.released import do_round
 
 if TYPE_CHECKING:
+    from benchmarks.figures import Target
     from benchmarks.harness import Place
 
 __all__ = ["TITLE", "run"]
@@ -89,18 +90,23 @@ def run(place: Place) -> list[Line]:
         clients[PY_LOCK] = _count_client(place, commands[PRESENT], _LOCK)
     return [
         *_lines("in Redis", counts),
-        *_lines("in Redis, at a key", at_key),
-        *_lines("in Redis, with a hand-over", hand_overs),
+        *_lines("in Redis, at a key", at_key, at_most(720_000)),
+        *_lines("in Redis, with a hand-over", hand_overs, at_most(1_300_000)),
         *_lines("in the client", clients),
     ]
 
 
-def _lines(where: str, counts: dict[str, float]) -> list[Line]:
-    """Return a line for each count, and one for the ratio of the present code to the release."""
+def _lines(where: str, counts: dict[str, float], target: Target | None = None) -> list[Line]:
+    """Return a line for each count, and one for the ratio of the present code to the release.
+
+    `target` is for the count of the present code.
+    """
     lines = []
     for name, count in counts.items():
-        shown_name = "Konductor" if name == PRESENT else name
-        lines.append(Line(f"{where}: {shown_name}", count, "instructions"))
+        if name == PRESENT:
+            lines.append(Line(f"{where}: Konductor", count, "instructions", target=target))
+        else:
+            lines.append(Line(f"{where}: {name}", count, "instructions"))
     ratio = counts[PRESENT] / counts[RELEASE]
     return [*lines, Line(f"{where}: {PRESENT} / {RELEASE}", ratio, target=at_most(1.03))]
 
