@@ -115,7 +115,7 @@ local function displace_rivals(request)
   for _, item in ipairs(request.missing or request.items) do
     local object = item.object
     local holder = entry_of(object, request)
-    local waiting_id = call('HGET', object.waiting, holder)
+    local waiting_id = object.waiters > 0 and call('HGET', object.waiting, holder)
     item.is_new = not waiting_id
     if waiting_id and not read_request(waiting_id) then
       leave_queue(object, holder) -- its hash has expired: even this request does not get its old place back

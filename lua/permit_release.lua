@@ -54,7 +54,7 @@ local function forget_unconfirmed(object, lease, token)
 end
 
 -- Frees the holder's lease, or takes a member out of it. With a token, only the lease that has it counts. Returns
--- false if there is no such lease.
+-- false if there is no such lease, and otherwise true and whether the lease has ended.
 local function free(object, request_id, holder, token, member, scope)
   local lease = membership.read(object, holder) or NO_HASH
   local is_another_lease = token ~= '' and token ~= lease.token
@@ -78,7 +78,7 @@ local function free(object, request_id, holder, token, member, scope)
   end
   remember(object, request_id, RELEASED)
   record_release(object, lease.token, lives_on and member)
-  return true
+  return true, not lives_on
 end
 
 -- Returns the code that says why a release has found no lease to free.
@@ -141,15 +141,18 @@ local function may_be_relied_on(object, holder, token, member)
   return is_joined_or_restored or not lease.only_member
 end
 
--- Releases once for each request id, and returns the code of the reply.
+-- Releases once for each request id, and returns the code of the reply. The second result is true if this call has
+-- ended the lease.
 local function release(object, request_id, holder, token, member, scope)
   local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return REFUSED
-  elseif free(object, request_id, holder, token, member, scope) then
-    return RELEASED
+  end
+  local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
+  if is_freed then
+    return RELEASED, has_ended
   end
   local code = why_not_freed(object, holder)
   remember(object, request_id, code)
@@ -168,9 +171,9 @@ operation('permit_release', FREES, function()
     finish() -- opening the object may have ended older grants
     return {COUNTED, -1}
   end
-  local code = release(object, request_id, holder, token, member, scope)
+  local code, has_ended = release(object, request_id, holder, token, member, scope)
   local remaining_client
-  if code == RELEASED and member then
+  if code == RELEASED and member and not has_ended then
     remaining_client = kept_by(object, holder, token, member)
   end
   -- `finish` grants to waiters. Without any, it is enough to save the object and announce the change.

@@ -1,5 +1,5 @@
-#!lua name=konductor_b1eabf31ac
-local LIBRARY = 'konductor_b1eabf31ac'
+#!lua name=konductor_d22aeb4539
+local LIBRARY = 'konductor_d22aeb4539'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -11,10 +11,15 @@ local PROBE_WINDOW = 1000
 local UNATTENDED_AFTER = 15000
 local WAITER_TTL = 60000
 local lib = {}
+local function builtins()
+  return ipairs, math, pairs, string, tonumber, unpack
+end
+local ipairs, math, pairs, string, tonumber, unpack
 local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
 local KEY, ARGV -- the key that routes the call, and the arguments
 local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name
-local NOW, NOW_US -- the server's time, in milliseconds and in microseconds
+local NOW, NOW_US, NOW_TEXT -- the server's time: in milliseconds, in microseconds, and NOW as text
+local KEY_HASH -- what a shortcut has read of the hash KEY before it gave up, until the object is opened
 local OBJECTS -- the objects with permits that the call has opened, in order and by id
 local STEPS -- how many more steps the call may take in loops over data of any length
 local TEXT -- how many more characters the call may read of lists
@@ -26,20 +31,29 @@ local INVITED -- the guests of the namespace, once the call has read them
 local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 local PAGE = 25
 local LONGEST_TEXT = 16777216
+local MEMORY_TTL_TEXT, WAITER_TTL_TEXT = MEMORY_TTL .. '', WAITER_TTL .. ''
+local SMALL_TEXTS, SMALL_NUMBERS = {}, {}
+for number = -2, PAGE do
+  SMALL_TEXTS[number], SMALL_NUMBERS[number .. ''] = number .. '', number
+end
 local function read_clock()
   local clock = call('TIME')
   local seconds, microseconds = clock[1], clock[2]
   local micros = seconds * 1000000 + microseconds -- `tonumber` would parse each text twice
   return (micros - micros % 1000) / 1000, micros
 end
-local function begin_call(keys, args)
-  KEY, ARGV = keys[1] or '', args
+local function set_clock()
+  NOW, NOW_US = read_clock()
+  NOW_TEXT = string.format('%d', NOW)
+end
+local function begin_call(keys, args, key_hash)
+  KEY, ARGV, KEY_HASH = keys[1] or '', args, key_hash
   PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
   if not PREFIX then
     error('KONDUCTOR the key must begin with konductor:{<namespace>}:, got ' .. KEY)
   end
   call('GET', KEY .. ':moving')
-  NOW, NOW_US = read_clock()
+  set_clock()
   OBJECTS = {}
   STEPS = 10000
   TEXT = LONGEST_TEXT
@@ -51,10 +65,17 @@ local function may_go_on()
   return STEPS >= 0
 end
 local function text(number)
+  local known = number == NOW and NOW_TEXT or SMALL_TEXTS[number]
+  if known then
+    return known
+  end
   if number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 then
     return string.format('%d', number)
   end
   return string.format('%.0f', number)
+end
+local function number_in(stored)
+  return stored and (SMALL_NUMBERS[stored] or tonumber(stored)) or nil
 end
 local function weigh(values)
   for i = 1, #values do
@@ -83,7 +104,7 @@ local function read_pages(limit, read)
 end
 local function members(key, rank, limit, option)
   return read_pages(limit, function(from, count)
-    local first, last = rank + from, rank + from + count - 1
+    local first, last = text(rank + from), text(rank + from + count - 1)
     if option then
       return call('ZRANGE', key, first, last, option)
     end
@@ -93,9 +114,9 @@ end
 local function members_between(key, least, most, limit, option)
   return read_pages(limit, function(from, count)
     if option then
-      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
+      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', text(from), text(count))
     end
-    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
+    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', text(from), text(count))
   end)
 end
 local function score_of(value)
@@ -116,8 +137,8 @@ end
 local LONGEST_LIST = 20000
 local LONGEST_ARGS = 5000
 local function whole(i, name, least, most)
-  local number = tonumber(ARGV[i])
-  if not number or number ~= math.floor(number) or number < least or number > (most or 2 ^ 53) then
+  local number = number_in(ARGV[i])
+  if not number or number % 1 ~= 0 or number < least or number > (most or 2 ^ 53) then
     error('KONDUCTOR argument ' .. name .. ' must be a whole number, got ' .. tostring(ARGV[i]))
   end
   return number
@@ -161,14 +182,18 @@ local function provide(name, flags, commands, run, shortcut)
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
-      local key = keys[1]
+      if not unpack then
+        ipairs, math, pairs, string, tonumber, unpack = builtins()
+      end
+      local key, key_hash = keys[1], nil
       if shortcut and key then
-        local reply = shortcut(key, args)
+        local reply
+        reply, key_hash = shortcut(key, args)
         if reply then
           return reply
         end
       end
-      begin_call(keys, args)
+      begin_call(keys, args, key_hash)
       return run()
     end,
   }
@@ -265,9 +290,10 @@ function records.rows(first, name, numbers)
   return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
 end
 function records.append(list, record)
+  local count = #list
   for name, value in pairs(record) do
     if value then
-      list[#list + 1], list[#list + 2] = name, value
+      list[count + 1], list[count + 2], count = name, value, count + 2
     end
   end
   return list
@@ -447,7 +473,7 @@ local function copy_since(object, last_id)
   try('PEXPIRE', saved_key, text(history_ttl > 0 and history_ttl or WEEK))
 end
 function saved_events.note_request(object, kind)
-  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1)) -- nil if the server refuses, as at maxmemory
+  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', '1')) -- nil if the server refuses, as at maxmemory
   if not count or count < BATCH then
     return
   end
@@ -463,6 +489,7 @@ lib[26] = saved_events
 end
 do
 local awaited_key, dirty_key, is_parked, wake_key = lib[5], lib[6], lib[13], lib[25]
+local records = lib[2]
 local saved_events = lib[26]
 local HISTORY_LENGTH = '500'
 local KEYED_HISTORY_LENGTH = '2000'
@@ -484,11 +511,7 @@ local function set(object, field, value)
   object.fields[field] = value
 end
 local function save(object)
-  local list = {}
-  for field, value in pairs(object.fields) do
-    list[#list + 1] = field
-    list[#list + 1] = value
-  end
+  local list = records.append({}, object.fields)
   if #list > 0 and (object.epoch or call('HLEN', object.meta) > 0) then
     local write = object.changed and call or redis.pcall
     write('HSET', object.meta, unpack(list))
@@ -517,9 +540,10 @@ local function record_in_keyed_history(object, kind, holder, token, permits, det
   local keyed_meta = object.parent or object.meta
   local history = keyed_meta .. ':history'
   local limit, ttl = '', KEYED_HISTORY_TTL
+  local is_parent_known = object.inherited and object.inherited.version -- only an existing parent has a version
   if kind == 'granted' then -- a grant records the key's number of permits, and proves that the object exists
     limit = text(object.permits)
-  elseif not call('HGET', keyed_meta, 'epoch') then
+  elseif not is_parent_known and not call('HGET', keyed_meta, 'epoch') then
     ttl = WAITER_TTL -- the keyed object is missing, so its history ends soon
   end
   if kind == 'completed' then
@@ -596,8 +620,9 @@ local function wake(id, message)
   end
   WOKEN = WOKEN or {}
   WOKEN[id] = true -- lib/requests must not take this unread message for a sign that the waiter is dead
-  call('RPUSH', wake_key(id), message)
-  call('PEXPIRE', wake_key(id), WAITER_TTL)
+  local list = wake_key(id)
+  call('RPUSH', list, message)
+  call('PEXPIRE', list, WAITER_TTL_TEXT)
 end
 lib[27] = HISTORY_LENGTH
 lib[28] = announce
@@ -617,7 +642,7 @@ local function memory_key(object, what)
   return object.meta .. ':did:' .. what
 end
 local function remember(object, what, outcome)
-  call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL)
+  call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL_TEXT)
 end
 local function recall(object, what)
   return call('GET', memory_key(object, what))
@@ -720,9 +745,9 @@ function key_lists.keep_until(object, moment, parts)
 end
 function key_lists.note_use(object, count, ends)
   local parent, key = object.parent, object.key
-  local has_new_entry = false
+  local is_newly_busy, has_new_end = false, false
   if count > 0 then
-    has_new_entry = try('ZADD', busy_key(parent), text(count), key) == 1
+    is_newly_busy = try('ZADD', busy_key(parent), text(count), key) == 1
   else
     try('ZREM', busy_key(parent), key)
   end
@@ -733,14 +758,14 @@ function key_lists.note_use(object, count, ends)
     else
       score = text(-NOW) -- idle from now on
     end
-    if try('ZADD', ends_key(parent), score, key) == 1 then
-      has_new_entry = true
-    end
+    has_new_end = try('ZADD', ends_key(parent), score, key) == 1
   else
     try('ZREM', ends_key(parent), key)
   end
-  if has_new_entry or object.is_relisted then
+  if has_new_end or object.is_relisted then
     end_with_last_key(parent)
+  elseif is_newly_busy then
+    end_at(busy_key(parent), last_score(keys_key(parent)))
   end
 end
 local function note_wanted(object)
@@ -1446,35 +1471,45 @@ end
 local FEATURES = {'paused', 'limit'}
 add_special(FEATURES, FIELDS.permit_spec)
 add_special(FEATURES, FIELDS.permit_state)
-function plain.reader(names)
-  local first_feature = #names + 1
-  add_special(names, FEATURES)
-  return function(meta)
-    local values, features = call('HMGET', meta, unpack(names)), {}
-    for i = first_feature, #names do
-      if values[i] then
-        features[names[i]] = values[i]
-      end
+local DEPENDENT = {defaultkeyttl = true, overrides = true, slots = true}
+local function add_features(features, names, values, first)
+  for i = first, #names do
+    if values[i] then
+      features[names[i]] = values[i]
     end
-    return values, features
   end
 end
-function plain.reader_if_plain(names, handled)
-  local first_feature = #names + 1
-  for i = 1, #FEATURES do
-    if not handled[FEATURES[i]] then
-      names[#names + 1] = FEATURES[i]
+local PARENT_FIELDS = {'keyed', 'permits'}
+local FIRST_PARENT_FEATURE = #PARENT_FIELDS + 1
+add_special(PARENT_FIELDS, FEATURES)
+function plain.read_parent(meta)
+  local values, features = call('HMGET', meta, unpack(PARENT_FIELDS)), {}
+  add_features(features, PARENT_FIELDS, values, FIRST_PARENT_FEATURE)
+  return values, features
+end
+local MAIN_FIELDS = {'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm'}
+local FURTHER_FIELDS = {'keyed', 'kept', 'wanted', 'shares'}
+local FIRST_MAIN_FEATURE, FIRST_FURTHER_FEATURE = #MAIN_FIELDS + 1, #FURTHER_FIELDS + 1
+for i = 1, #FEATURES do
+  local fields = DEPENDENT[FEATURES[i]] and FURTHER_FIELDS or MAIN_FIELDS
+  fields[#fields + 1] = FEATURES[i]
+end
+function plain.read_main(meta)
+  return call('HMGET', meta, unpack(MAIN_FIELDS))
+end
+function plain.lacks_features(main_values, handled)
+  for i = FIRST_MAIN_FEATURE, #MAIN_FIELDS do
+    if main_values[i] and MAIN_FIELDS[i] ~= handled then
+      return false
     end
   end
-  return function(meta)
-    local values = call('HMGET', meta, unpack(names))
-    for i = first_feature, #names do
-      if values[i] then
-        return nil
-      end
-    end
-    return values
-  end
+  return true
+end
+function plain.read_further(meta, main_values)
+  local values, features = call('HMGET', meta, unpack(FURTHER_FIELDS)), {}
+  add_features(features, MAIN_FIELDS, main_values, FIRST_MAIN_FEATURE)
+  add_features(features, FURTHER_FIELDS, values, FIRST_FURTHER_FEATURE)
+  return values, features
 end
 function plain.note_spec(object, spec)
   for _, name in ipairs(FIELDS.permit_spec) do
@@ -2113,7 +2148,6 @@ local pauses = lib[84]
 local plain = lib[65]
 local slots = lib[86]
 local limits = {}
-local read_hash = plain.reader{'keyed', 'permits'}
 local function override_of(overrides, key)
   local _, equals_sign = string.find(overrides or '', ' ' .. key .. '=', 1, true)
   if not equals_sign then
@@ -2122,7 +2156,7 @@ local function override_of(overrides, key)
   return string.match(overrides, '^%d+', equals_sign + 1)
 end
 local function read_parent(object)
-  local values, features = read_hash(object.parent)
+  local values, features = plain.read_parent(object.parent)
   local version, permits = unpack(weigh(values))
   local is_parent_hidden = permits == '0' and features.limit
   if is_parent_hidden then
@@ -2223,6 +2257,8 @@ local WEIGHT_OF_ENDLESS = 2 ^ 40
 local function last_expiry(object)
   if object.count == 0 then
     return 0
+  elseif object.count == 1 and object.ends then
+    return object.ends
   end
   local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
   return last_end and score_of(last_end) or 0
@@ -2419,11 +2455,11 @@ local function expire(object)
     end
   end
 end
-local function review(object)
+local function review(object, had_waiters)
   object.waiters = call('HLEN', object.waiting)
-  if object.waiters == 0 then
+  if object.waiters == 0 and not had_waiters then
     check_types(object, TYPES)
-  elseif object.cap then
+  elseif object.waiters > 0 and object.cap then
     shares.load_queued(object) -- which namespaces have waiters, for `maxPerNamespace`
   end
   object.expiry_before = next_expiry(object)
@@ -2469,49 +2505,56 @@ local function terms_of(object)
     local policy, bypass, watched, waited, longest, offered, guarded, several = unpack(call('HMGET', object.meta,
       'policy', 'bypass', 'watched', 'waited', 'longest', 'offered', 'guarded', 'several'))
     object.terms = {
-      policy = policy, bypass = tonumber(bypass) or 0, watched = tonumber(watched) or 0, waited = tonumber(waited) or 0,
-      longest = tonumber(longest) or 0, offered = tonumber(offered) or 0, guarded = tonumber(guarded) or 0,
-      several = several,
+      policy = policy, bypass = tonumber(bypass) or 0, watched = number_in(watched) or 0,
+      waited = tonumber(waited) or 0, longest = tonumber(longest) or 0, offered = number_in(offered) or 0,
+      guarded = number_in(guarded) or 0, several = several,
     }
   end
   return object.terms
 end
-local read_hash = plain.reader{
-  'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
-}
-local function read_object(id, meta)
-  local values, features = read_hash(meta)
-  local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
+local function new_object(id, meta, main_values)
+  local epoch, permits, ttl, token, extra, grants, expiries, calm = unpack(main_values, 1, 8)
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = epoch,
-    permits = tonumber(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
-    extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumber(expiries) or 0,
-    calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
-    features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
-    keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
+    permits = number_in(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
+    extra = number_in(extra) or 0, grants = tonumber(grants) or 0, expiries = number_in(expiries) or 0,
+    calm = number_in(calm) or 0, keyed = false, kept = 0, wanted = 0, features = {}, done = false, keyttl = WAITER_TTL,
     waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
     has_new_spec = false,
+    head = nil, head_before = nil, expiry_before = nil, terms = nil, promoted = nil, moment = nil,
   }
-  return object, sums, token
+  return object, calm, token
 end
-local function open(id, meta, use)
-  local object, stored_sums, stored_token = read_object(id, meta)
-  local features = object.features
-  keys.note_parent(object)
-  OBJECTS[#OBJECTS + 1] = object
-  OBJECTS[id] = object
+local function load_features(object, main_values, stored_token)
+  local values, features = plain.read_further(object.meta, main_values)
+  local keyed, kept, wanted, stored_sums = unpack(values, 1, 4)
+  object.keyed, object.kept, object.wanted = keyed, kept and score_of(kept) or 0, number_in(wanted) or 0
+  object.features, object.done, object.conflict = features, features.done or false, features.conflict
+  object.cap, object.window = number_in(features.cap), number_in(features.window)
+  object.keyttl = tonumber(features.keyttl) or WAITER_TTL
   if features.limit or features.paused or object.parent then
     limits.load(object, features.limit, features.paused) -- pauses, slots, and what a key inherits
   end
   if object.cap then
     shares.load(object, stored_sums, stored_token)
   end
+end
+local function open(id, meta, use)
+  local main_values = meta == KEY and KEY_HASH or plain.read_main(meta)
+  KEY_HASH = nil -- the call may write from now on
+  local object, stored_calm, stored_token = new_object(id, meta, main_values)
+  keys.note_parent(object)
+  OBJECTS[#OBJECTS + 1] = object
+  OBJECTS[id] = object
+  if object.parent or not object.epoch or not plain.lacks_features(main_values) then
+    load_features(object, main_values, stored_token)
+  end
   if object.calm <= NOW then -- until then, neither the queue nor the leases need to be read
-    review(object)
+    review(object, stored_calm == '0')
   end
   keys.follow(object, use, lifecycle)
-  if features.maxhold and object.epoch then
+  if object.features.maxhold and object.epoch then
     lifecycle.review_leases(object) -- marks those that have exceeded maxHold
   end
   return object
@@ -2617,11 +2660,13 @@ local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
     return false
   end
+  if object.count == 0 then
+    object.ends = moment
+  elseif object.ends then
+    object.ends = math.min(object.ends, moment)
+  end
   if object.count then
     object.count = object.count + 1
-  end
-  if object.ends then
-    object.ends = math.min(object.ends, moment)
   end
   if object.cap then
     shares.add(object, holder, 1)
@@ -2819,7 +2864,7 @@ function membership.read(object, holder)
   pod, uid = guest_pod or pod, guest_uid or uid -- a pod of another namespace has fields of its own
   local member = not is_shared and member_name(pod, uid, node, client)
   return {
-    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = tonumber(permits),
+    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = number_in(permits),
     claimed = claimed, request = request_id, pod = pod, uid = uid, client = client, is_hold = is_hold and true,
     slots = slots, listed = listed, adopted = adopted,
     only_client = member and client_of(member), only_member = not listed and member,
@@ -3837,7 +3882,7 @@ local function mark_overdue(object, holder)
   end
 end
 function max_hold.check(object, holder)
-  local limit = tonumber(object.features.maxhold)
+  local limit = number_in(object.features.maxhold)
   if not limit then
     return math.huge
   end
@@ -3860,7 +3905,7 @@ function max_hold.is_out_of_time(object, holder)
   return max_hold.renewable_until(max_hold.check(object, holder)) <= NOW
 end
 function max_hold.next_moment(object)
-  local limit = object.epoch and tonumber(object.features.maxhold)
+  local limit = object.epoch and number_in(object.features.maxhold)
   if limit and in_use(object) > 0 then
     return (object.oldest or 0) + limit
   end
@@ -3952,7 +3997,7 @@ local function parse_items(items_text)
   for word in string.gmatch(string.sub(items_text, 1, LONGEST_ITEMS), '%S+') do
     local object_id, permits = string.match(word, '^(.-)=(%d+)$')
     if object_id then
-      items[#items + 1] = {id = object_id, permits = tonumber(permits)}
+      items[#items + 1] = {id = object_id, permits = number_in(permits)}
     end
   end
   return items
@@ -3968,10 +4013,10 @@ local function read_request(id)
     return nil
   end
   local request = {
-    id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
-    since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
-    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
-    client = client or '', followed = followed, time = tonumber(time), work = work or '',
+    id = id, holder = holder, items = parse_items(items), priority = number_in(priority), seq = tonumber(seq),
+    since = tonumber(since), aged = tonumber(aged), ttl = number_in(ttl),
+    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = number_in(moves),
+    client = client or '', followed = followed, time = number_in(time), work = work or '',
     competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
   return request
@@ -4384,7 +4429,7 @@ local function call_guard(object)
   local lacks_guard = object ~= CALLER_AT and terms_of(object).guarded <= NOW
   if lacks_guard and call('PTTL', guard_list) < 0 then -- the list has no unread message
     call('RPUSH', guard_list, 'watch ' .. text(CHECK_AFTER))
-    call('PEXPIRE', guard_list, WAITER_TTL)
+    call('PEXPIRE', guard_list, WAITER_TTL_TEXT)
   end
   return true
 end
@@ -4467,7 +4512,7 @@ local function enter_queue(object, request, permits)
   local holder = entry_of(object, request)
   call('ZADD', object.queue, order_of(request), holder)
   call('ZADD', object.ageing, text(request.aged), holder) -- from then on, it goes ahead of all priorities
-  object.head = nil -- it must be read again
+  object.head = object.waiters == 0 and holder or nil -- behind or ahead of other waiters, it must be read again
   object.promoted = object.promoted and request.aged > NOW -- if the request has aged already, `promote` must run again
   mark_waiter(object, request)
   shares.note_waiter(object, holder)
@@ -4684,8 +4729,8 @@ local function drop_outdated(request)
 end
 local function leader_of(request)
   for _, item in ipairs(request.items) do
-    local is_once = string.sub(item.id, 1, #'once/') == 'once/' -- those who run the task of a Once never share a lease
-    local id = not is_once and call('HGET', item.object.waiting, entry_of(item.object, request))
+    local may_have_leader = item.object.waiters > 0 and string.sub(item.id, 1, #'once/') ~= 'once/'
+    local id = may_have_leader and call('HGET', item.object.waiting, entry_of(item.object, request))
     local is_another = id and id ~= request.id and id ~= 'pod/' .. request.uid -- a pod replaces its own parked request
     local leader = is_another and read_request(id)
     if leader and asks_the_same(request, leader) then
@@ -4798,13 +4843,13 @@ local function answer_probe(key)
 end
 local function keep_request(request)
   local key = request_key(request.id)
-  local stored = read_request(request.id)
+  local stored = request.is_known and read_request(request.id) -- it is known if an earlier call has stored it
   if stored then
     answer_probe(key)
   else
     store_request(request, key)
   end
-  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL
+  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL_TEXT
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return stored or request
@@ -5731,9 +5776,9 @@ local function write_next_epoch(object)
   object.done = false
   object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
   call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
-    'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
+    'calm', 'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
   call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token),
-    'extra', text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
+    'extra', text(object.extra), 'grants', '0', 'expiries', '0')
   object.fields = {} -- unsaved changes belong to the epoch before
 end
 function lifecycle.begin_epoch(object, former)
@@ -5819,10 +5864,8 @@ local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local AT_SIGN, SLASH = 64, 47 -- the bytes of '@' and '/'
 local FIRST_OPTION = 10 -- its position in the arguments of permit_acquire
 local LONGEST_TTL = 2 ^ 40
-local MEMORY_TTL_TEXT = MEMORY_TTL .. ''
 local NO_NEXT_CHANGE = -1
-local read_for_acquire = plain.reader_if_plain({'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}, {})
-local read_for_release = plain.reader_if_plain({'calm', 'extra', 'expiries', 'epoch'}, {conflict = true})
+local CALM_INDEX = 8 -- of the field `calm` in the result of `plain.read_main`
 local function is_ordinary(request_id, holder, priority, permits)
   if permits ~= '1' or priority ~= '0' then
     return false
@@ -5854,17 +5897,16 @@ local function split_for_acquire(meta)
   end
   return prefix, kind, name
 end
-local function read_counters(meta)
-  local fields = read_for_acquire(meta)
-  if not fields then
+local function calm_until_of(hash, handled)
+  local calm = hash[CALM_INDEX]
+  if not calm or calm == '0' or not plain.lacks_features(hash, handled) then
     return nil
   end
-  local calm, permits, ttl, token, extra, grants = unpack(fields, 1, 6)
-  local calm_until = tonumber(calm) or 0
-  if calm_until == 0 then
-    return nil
-  end
-  return calm_until, tonumber(permits), ttl, tonumber(token), tonumber(extra), tonumber(grants)
+  return tonumber(calm)
+end
+local function counters_of(hash)
+  local permits, ttl, token, extra, grants = unpack(hash, 2, 6)
+  return number_in(permits), ttl, tonumber(token), number_in(extra), tonumber(grants)
 end
 local function choose_ttl(asked_ttl, object_ttl)
   local ttl_text
@@ -5924,27 +5966,29 @@ local function acquire_shortcut(meta, args)
   if not prefix or not client or not is_ordinary(request_id, holder, priority, asked_permits) then
     return nil
   end
-  local calm_until, permits, object_ttl, last_token, extra_permits, grants = read_counters(meta)
+  local hash = plain.read_main(meta)
+  local calm_until = calm_until_of(hash)
   if not calm_until then
-    return nil
+    return nil, hash
   end
   local has_waited = call('HLEN', prefix .. 'request:' .. request_id) > 0
   if has_waited then
-    return nil
+    return nil, hash
   end
-  NOW, NOW_US = read_clock()
+  set_clock()
+  local permits, object_ttl, last_token, extra_permits, grants = counters_of(hash)
   local ttl, ttl_text = choose_ttl(asked_ttl, object_ttl)
   local has_all_numbers = ttl and permits and last_token and extra_permits and grants
   if calm_until <= NOW or not has_all_numbers then
-    return nil
+    return nil, hash
   end
-  local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
+  local leases, now, ends = meta .. ':leases', NOW_TEXT, text(NOW + ttl)
   local in_use = call('ZCARD', leases) + extra_permits
   if in_use + 1 > permits then
-    return nil
+    return nil, hash
   end
   if call('ZADD', leases, 'NX', ends, holder) == 0 then
-    return nil
+    return nil, hash
   end
   local lease_hash, token = meta .. ':lease:' .. holder, token_after(last_token)
   call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id,
@@ -5968,18 +6012,6 @@ local function token_of_sole_member(lease_hash, member)
   end
   return token
 end
-local function read_calm(meta)
-  local fields = read_for_release(meta)
-  if not fields then
-    return nil
-  end
-  local calm, extra_permits, expiries, epoch = unpack(fields, 1, 4)
-  local calm_until = tonumber(calm) or 0
-  if not epoch or calm_until == 0 or extra_permits ~= '0' then
-    return nil
-  end
-  return calm_until, expiries
-end
 local function release_shortcut(meta, args)
   local request_id, holder, asked_token, event, detail, member, scope, result = unpack(args, 1, 8)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
@@ -5987,24 +6019,26 @@ local function release_shortcut(meta, args)
   if not prefix or lacks_arguments or result or scope == 'retry' then
     return nil
   end
-  local calm_until, expiries = read_calm(meta)
-  if not calm_until then
-    return nil
+  local hash = plain.read_main(meta)
+  local epoch, _, _, _, extra_permits, _, expiries = unpack(hash, 1, 7)
+  local calm_until = calm_until_of(hash, 'conflict')
+  if not calm_until or not epoch or extra_permits ~= '0' then
+    return nil, hash
   end
   local reply_key = meta .. ':did:' .. request_id
   local is_repeated_call = call('GET', reply_key) -- the general path answers it with the stored reply
   if is_repeated_call then
-    return nil
+    return nil, hash
   end
-  NOW, NOW_US = read_clock()
+  set_clock()
   local lease_hash = meta .. ':lease:' .. holder
   local token = token_of_sole_member(lease_hash, member)
   local is_callers_lease = token and (asked_token == '' or asked_token == token)
   if calm_until <= NOW or not is_callers_lease then
-    return nil
+    return nil, hash
   end
   if call('ZREM', meta .. ':leases', holder) == 0 then
-    return nil
+    return nil, hash
   end
   call('UNLINK', lease_hash, meta .. ':spare:' .. holder) -- the second is a copy of the hash, for outages
   if expiries ~= '0' then
@@ -6012,7 +6046,7 @@ local function release_shortcut(meta, args)
   end
   call('SET', reply_key, 'released', 'PX', MEMORY_TTL_TEXT)
   add_event(meta, event, holder, token, '', detail)
-  announce_at(prefix, kind .. '/' .. name, text(NOW))
+  announce_at(prefix, kind .. '/' .. name, NOW_TEXT)
   return {'released', NO_NEXT_CHANGE}
 end
 lib[172] = acquire_shortcut
@@ -6072,7 +6106,7 @@ local function free(object, request_id, holder, token, member, scope)
   end
   remember(object, request_id, 'released')
   record_release(object, lease.token, lives_on and member)
-  return true
+  return true, not lives_on
 end
 local function why_not_freed(object, holder)
   if not object.epoch then
@@ -6125,8 +6159,10 @@ local function release(object, request_id, holder, token, member, scope)
     return first_code -- a retry must not free a lease that the holder got since
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return 'refused'
-  elseif free(object, request_id, holder, token, member, scope) then
-    return 'released'
+  end
+  local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
+  if is_freed then
+    return 'released', has_ended
   end
   local code = why_not_freed(object, holder)
   remember(object, request_id, code)
@@ -6143,9 +6179,9 @@ operation('permit_release', FREES, function()
     finish() -- opening the object may have ended older grants
     return {'counted', -1}
   end
-  local code = release(object, request_id, holder, token, member, scope)
+  local code, has_ended = release(object, request_id, holder, token, member, scope)
   local remaining_client
-  if code == 'released' and member then
+  if code == 'released' and member and not has_ended then
     remaining_client = kept_by(object, holder, token, member)
   end
   if object.waiters > 0 then
@@ -6869,9 +6905,10 @@ local end_lease, entry_of, fits, is_too_large = lib[93], lib[94], lib[96], lib[9
 local confirm = lib[123]
 local scripts = lib[175]
 local function first_item(request, test)
-  for _, item in ipairs(request.items) do
-    if test(item) then
-      return item.object
+  local items = request.items
+  for i = 1, #items do -- an acquire runs this loop up to ten times, and `ipairs` would treble its cost
+    if test(items[i]) then
+      return items[i].object
     end
   end
   return nil
@@ -7321,7 +7358,7 @@ local function describe_obstacle(request, code, object, rank, winner)
 end
 local function reply_without_grant(request, code, object, next_change, winner)
   local rank = 0
-  if code == 'queued' then
+  if code == 'queued' and object.head ~= entry_of(object, request) then
     rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
   end
   next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again
@@ -7417,7 +7454,7 @@ local function displace_rivals(request)
   for _, item in ipairs(request.missing or request.items) do
     local object = item.object
     local holder = entry_of(object, request)
-    local waiting_id = call('HGET', object.waiting, holder)
+    local waiting_id = object.waiters > 0 and call('HGET', object.waiting, holder)
     item.is_new = not waiting_id
     if waiting_id and not read_request(waiting_id) then
       leave_queue(object, holder) -- its hash has expired: even this request does not get its old place back

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_b1eabf31ac"
+NAME: Final = "konductor_d22aeb4539"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

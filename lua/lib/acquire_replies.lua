@@ -95,7 +95,7 @@ end
 -- and `next_change` are the decision of permit_acquire. `winner` is the holder to which a SUPERSEDED request has lost.
 local function reply_without_grant(request, code, object, next_change, winner)
   local rank = 0
-  if code == QUEUED then
+  if code == QUEUED and object.head ~= entry_of(object, request) then
     rank = call('ZRANK', object.queue, entry_of(object, request)) or 0
   end
   next_change = next_change or look_again(object, rank) -- the ms after which a waiter of this rank should ask again

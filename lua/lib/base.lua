@@ -1,12 +1,20 @@
 -- The base of every function: the state of the current call, exact text for large numbers, checked arguments.
 -- It keeps no Redis key.
 
--- Variables of a library keep their values after a call, also after a failed one. These are all that ever change, and
+-- Lua's own functions do not exist while the library is loaded, and Redis makes each use of a global variable a slow
+-- lookup. So the first call copies them to these local variables of the same names: see lib/operations.
+local function builtins()
+  return ipairs, math, pairs, string, tonumber, unpack
+end
+local ipairs, math, pairs, string, tonumber, unpack
+
+-- Variables of a library keep their values after a call, also after a failed one. These are all others that change, and
 -- each call sets them anew: `call` and `try` in lib/operations, and the others in `begin_call`.
 local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
 local KEY, ARGV -- the key that routes the call, and the arguments
 local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name
-local NOW, NOW_US -- the server's time, in milliseconds and in microseconds
+local NOW, NOW_US, NOW_TEXT -- the server's time: in milliseconds, in microseconds, and NOW as text
+local KEY_HASH -- what a shortcut has read of the hash KEY before it gave up, until the object is opened
 local OBJECTS -- the objects with permits that the call has opened, in order and by id
 local STEPS -- how many more steps the call may take in loops over data of any length
 local TEXT -- how many more characters the call may read of lists
@@ -22,6 +30,15 @@ local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for la
 local PAGE = 25
 local LONGEST_TEXT = 16777216
 
+-- Redis takes as long to format a numeric argument as to run a small command, so frequent commands get these texts.
+local MEMORY_TTL_TEXT, WAITER_TTL_TEXT = MEMORY_TTL .. '', WAITER_TTL .. ''
+
+-- The texts of small numbers, and the numbers of those texts. Most counters, permits and ranks are among them.
+local SMALL_TEXTS, SMALL_NUMBERS = {}, {}
+for number = -2, PAGE do
+  SMALL_TEXTS[number], SMALL_NUMBERS[number .. ''] = number .. '', number
+end
+
 -- Returns the server's time in milliseconds and in microseconds.
 local function read_clock()
   local clock = call('TIME')
@@ -30,9 +47,14 @@ local function read_clock()
   return (micros - micros % 1000) / 1000, micros
 end
 
+local function set_clock()
+  NOW, NOW_US = read_clock()
+  NOW_TEXT = string.format('%d', NOW)
+end
+
 -- Sets the state of a new call. Fails if the routing key is not in a namespace.
-local function begin_call(keys, args)
-  KEY, ARGV = keys[1] or '', args
+local function begin_call(keys, args, key_hash)
+  KEY, ARGV, KEY_HASH = keys[1] or '', args, key_hash
   PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
   if not PREFIX then
     error('KONDUCTOR the key must begin with konductor:{<namespace>}:, got ' .. KEY)
@@ -40,7 +62,7 @@ local function begin_call(keys, args)
   -- While a cluster moves a slot, a server refuses access to keys it no longer has, even halfway through a function.
   -- This key never exists, so such a function fails here, before its first write.
   call('GET', KEY .. ':moving')
-  NOW, NOW_US = read_clock()
+  set_clock()
   OBJECTS = {}
   STEPS = 10000
   TEXT = LONGEST_TEXT
@@ -58,10 +80,19 @@ end
 -- Formats a number in full. Lua numbers are doubles: tostring and '..' would round a token to 14 digits.
 -- A whole number that a double has exactly is formatted as an integer, which takes half the time.
 local function text(number)
+  local known = number == NOW and NOW_TEXT or SMALL_TEXTS[number]
+  if known then
+    return known
+  end
   if number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 then
     return string.format('%d', number)
   end
   return string.format('%.0f', number)
+end
+
+-- Like `tonumber`, but quicker for a stored value that is mostly small or missing.
+local function number_in(stored)
+  return stored and (SMALL_NUMBERS[stored] or tonumber(stored)) or nil
 end
 
 -- Charges the length of values that were read to TEXT, and returns them. Fails if the call has read too much text.
@@ -96,7 +127,7 @@ end
 -- Returns up to `limit` members of a sorted set from a rank on. `option` is WITHSCORES, REV or nothing.
 local function members(key, rank, limit, option)
   return read_pages(limit, function(from, count)
-    local first, last = rank + from, rank + from + count - 1
+    local first, last = text(rank + from), text(rank + from + count - 1)
     if option then
       return call('ZRANGE', key, first, last, option)
     end
@@ -108,9 +139,9 @@ end
 local function members_between(key, least, most, limit, option)
   return read_pages(limit, function(from, count)
     if option then
-      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
+      return call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', text(from), text(count))
     end
-    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
+    return call('ZRANGEBYSCORE', key, least, most, 'LIMIT', text(from), text(count))
   end)
 end
 
@@ -141,8 +172,8 @@ local LONGEST_ARGS = 5000
 
 -- Returns ARGV[i] as a whole number from `least` to `most`, or fails before the first write.
 local function whole(i, name, least, most)
-  local number = tonumber(ARGV[i])
-  if not number or number ~= math.floor(number) or number < least or number > (most or 2 ^ 53) then
+  local number = number_in(ARGV[i])
+  if not number or number % 1 ~= 0 or number < least or number > (most or 2 ^ 53) then
     error('KONDUCTOR argument ' .. name .. ' must be a whole number, got ' .. tostring(ARGV[i]))
   end
   return number

@@ -135,7 +135,7 @@ local function call_guard(object)
   local lacks_guard = object ~= CALLER_AT and terms_of(object).guarded <= NOW
   if lacks_guard and call('PTTL', guard_list) < 0 then -- the list has no unread message
     call('RPUSH', guard_list, 'watch ' .. text(CHECK_AFTER))
-    call('PEXPIRE', guard_list, WAITER_TTL)
+    call('PEXPIRE', guard_list, WAITER_TTL_TEXT)
   end
   return true
 end

@@ -74,8 +74,9 @@ end
 -- Returns another queued request of the holder for the same permits, and the object at which it is queued; or nil.
 local function leader_of(request)
   for _, item in ipairs(request.items) do
-    local is_once = string.sub(item.id, 1, #'once/') == 'once/' -- those who run the task of a Once never share a lease
-    local id = not is_once and call('HGET', item.object.waiting, entry_of(item.object, request))
+    -- Those who run the task of a Once never share a lease.
+    local may_have_leader = item.object.waiters > 0 and string.sub(item.id, 1, #'once/') ~= 'once/'
+    local id = may_have_leader and call('HGET', item.object.waiting, entry_of(item.object, request))
     local is_another = id and id ~= request.id and id ~= 'pod/' .. request.uid -- a pod replaces its own parked request
     local leader = is_another and read_request(id)
     if leader and asks_the_same(request, leader) then
@@ -213,13 +214,13 @@ end
 -- Creates the request's hash or renews its TTL, and returns the request with its place in the order.
 local function keep_request(request)
   local key = request_key(request.id)
-  local stored = read_request(request.id)
+  local stored = request.is_known and read_request(request.id) -- it is known if an earlier call has stored it
   if stored then
     answer_probe(key)
   else
     store_request(request, key)
   end
-  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL
+  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL_TEXT
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return stored or request

@@ -26,9 +26,10 @@
 
 -- Returns the object of the first item that passes a test, or nil.
 local function first_item(request, test)
-  for _, item in ipairs(request.items) do
-    if test(item) then
-      return item.object
+  local items = request.items
+  for i = 1, #items do -- an acquire runs this loop up to ten times, and `ipairs` would treble its cost
+    if test(items[i]) then
+      return items[i].object
     end
   end
   return nil

@@ -13,6 +13,7 @@
 -- returns an error instead of raising it.
 
 --@import names: awaited_key, dirty_key, is_parked, wake_key
+--@import records: records
 --@import saved_events: saved_events
 --@export HISTORY_LENGTH, announce, announce_at, broadcast, check_types, drop_past, note_awaited, read_fields, record
 --@export save, set, wake
@@ -46,11 +47,7 @@ end
 
 -- Writes the fields that `set` has collected. An object that does not exist gets no new hash, which would have no TTL.
 local function save(object)
-  local list = {}
-  for field, value in pairs(object.fields) do
-    list[#list + 1] = field
-    list[#list + 1] = value
-  end
+  local list = records.append({}, object.fields)
   if #list > 0 and (object.epoch or call('HLEN', object.meta) > 0) then
     -- Unless the object has changed, the fields only say when to check it again. At maxmemory, failing to write those
     -- must not fail the call.
@@ -91,9 +88,10 @@ local function record_in_keyed_history(object, kind, holder, token, permits, det
   local keyed_meta = object.parent or object.meta
   local history = keyed_meta .. ':history'
   local limit, ttl = '', KEYED_HISTORY_TTL
+  local is_parent_known = object.inherited and object.inherited.version -- only an existing parent has a version
   if kind == 'granted' then -- a grant records the key's number of permits, and proves that the object exists
     limit = text(object.permits)
-  elseif not call('HGET', keyed_meta, 'epoch') then
+  elseif not is_parent_known and not call('HGET', keyed_meta, 'epoch') then
     ttl = WAITER_TTL -- the keyed object is missing, so its history ends soon
   end
   if kind == 'completed' then
@@ -197,6 +195,7 @@ local function wake(id, message)
   end
   WOKEN = WOKEN or {}
   WOKEN[id] = true -- lib/requests must not take this unread message for a sign that the waiter is dead
-  call('RPUSH', wake_key(id), message)
-  call('PEXPIRE', wake_key(id), WAITER_TTL)
+  local list = wake_key(id)
+  call('RPUSH', list, message)
+  call('PEXPIRE', list, WAITER_TTL_TEXT)
 end

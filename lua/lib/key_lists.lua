@@ -129,9 +129,9 @@ end
 -- `ends` never makes room.
 function key_lists.note_use(object, count, ends)
   local parent, key = object.parent, object.key
-  local has_new_entry = false
+  local is_newly_busy, has_new_end = false, false
   if count > 0 then
-    has_new_entry = try('ZADD', busy_key(parent), text(count), key) == 1
+    is_newly_busy = try('ZADD', busy_key(parent), text(count), key) == 1
   else
     try('ZREM', busy_key(parent), key)
   end
@@ -142,15 +142,15 @@ function key_lists.note_use(object, count, ends)
     else
       score = text(-NOW) -- idle from now on
     end
-    if try('ZADD', ends_key(parent), score, key) == 1 then
-      has_new_entry = true
-    end
+    has_new_end = try('ZADD', ends_key(parent), score, key) == 1
   else
     try('ZREM', ends_key(parent), key)
   end
   -- A new entry may have created its list, which then has no TTL yet.
-  if has_new_entry or object.is_relisted then
+  if has_new_end or object.is_relisted then
     end_with_last_key(parent)
+  elseif is_newly_busy then
+    end_at(busy_key(parent), last_score(keys_key(parent)))
   end
 end
 

@@ -8,6 +8,7 @@
 --   kept       the moment at which its hash expires, or 0
 --   wanted     until when a request for several objects needs the key, even from the queue of another object; or 0
 --   count      the number of its leases
+--   ends       the moment at which its first lease ends, or false if the call has not read that
 --   waiters    the number of its waiters
 --   own_pause  its pause, if it has one, with the moment `ends`
 --   span       the longest TTL that this call has given one of its leases, or nil
@@ -26,6 +27,8 @@ local WEIGHT_OF_ENDLESS = 2 ^ 40
 local function last_expiry(object)
   if object.count == 0 then
     return 0
+  elseif object.count == 1 and object.ends then
+    return object.ends
   end
   local _, last_end = unpack(call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES'))
   return last_end and score_of(last_end) or 0

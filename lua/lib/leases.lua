@@ -105,11 +105,13 @@ local function add_lease(object, holder, moment)
     return false
   end
   -- The number of leases and the first expiry are known only if this call has read them.
+  if object.count == 0 then
+    object.ends = moment
+  elseif object.ends then
+    object.ends = math.min(object.ends, moment)
+  end
   if object.count then
     object.count = object.count + 1
-  end
-  if object.ends then
-    object.ends = math.min(object.ends, moment)
   end
   if object.cap then
     shares.add(object, holder, 1)

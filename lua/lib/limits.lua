@@ -23,8 +23,6 @@
 --@export limits
 
 local limits = {}
-local read_hash = plain.reader{'keyed', 'permits'}
-
 -- Returns the permits that a parent's `overrides` give a key, as text, or nil if they do not name it. `overrides` has
 -- ' <key>=<permits>' for each key that it names, such as ' orders=3'.
 local function override_of(overrides, key)
@@ -38,7 +36,7 @@ end
 -- Returns `object.inherited`: what a key depends on in the hash of its parent. `version` changes with the parent's
 -- spec, and `features` has the optional fields of its hash by name.
 local function read_parent(object)
-  local values, features = read_hash(object.parent)
+  local values, features = plain.read_parent(object.parent)
   local version, permits = unpack(weigh(values))
   local is_parent_hidden = permits == '0' and features.limit
   if is_parent_hidden then

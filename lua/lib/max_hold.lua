@@ -33,7 +33,7 @@ end
 
 -- Returns when a lease has become overdue, or will; math.huge without a lease or a limit. Marks it if that is now.
 function max_hold.check(object, holder)
-  local limit = tonumber(object.features.maxhold)
+  local limit = number_in(object.features.maxhold)
   if not limit then
     return math.huge
   end
@@ -62,7 +62,7 @@ end
 
 -- Returns the earliest moment at which another lease of an object can become overdue.
 function max_hold.next_moment(object)
-  local limit = object.epoch and tonumber(object.features.maxhold)
+  local limit = object.epoch and number_in(object.features.maxhold)
   if limit and in_use(object) > 0 then
     return (object.oldest or 0) + limit
   end

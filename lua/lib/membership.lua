@@ -63,7 +63,7 @@ function membership.read(object, holder)
   pod, uid = guest_pod or pod, guest_uid or uid -- a pod of another namespace has fields of its own
   local member = not is_shared and member_name(pod, uid, node, client)
   return {
-    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = tonumber(permits),
+    object = object, holder = holder, key = key, token = token, ttl = tonumber(ttl), permits = number_in(permits),
     claimed = claimed, request = request_id, pod = pod, uid = uid, client = client, is_hold = is_hold and true,
     slots = slots, listed = listed, adopted = adopted,
     only_client = member and client_of(member), only_member = not listed and member,

@@ -51,20 +51,24 @@ local function thrifty_commands()
 end
 
 -- Registers one Redis function. `commands` returns its `call` and `try`, and `run` returns its reply, unless `shortcut`
--- is given and has returned one.
+-- is given and has returned one. A shortcut that gives up may return what it has read of the hash, as a second result.
 local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
-      local key = keys[1]
+      if not unpack then
+        ipairs, math, pairs, string, tonumber, unpack = builtins()
+      end
+      local key, key_hash = keys[1], nil
       if shortcut and key then
-        local reply = shortcut(key, args)
+        local reply
+        reply, key_hash = shortcut(key, args)
         if reply then
           return reply
         end
       end
-      begin_call(keys, args)
+      begin_call(keys, args, key_hash)
       return run()
     end,
   }

@@ -207,9 +207,9 @@ local function write_next_epoch(object)
   object.done = false
   object.kept = 0 -- so that a key is listed again: the end of its parent's epoch has emptied the lists
   call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
-    'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
+    'calm', 'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
   call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token),
-    'extra', text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
+    'extra', text(object.extra), 'grants', '0', 'expiries', '0')
   object.fields = {} -- unsaved changes belong to the epoch before
 end
 

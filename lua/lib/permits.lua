@@ -16,7 +16,7 @@
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A request that must wait enters `<object>:queue` and the hash `<object>:waiting`. With its grant it leaves `queue`,
 -- but stays in `waiting` until its waiter has *confirmed* the grant. Until then the lease lasts only a few seconds.
--- The fields of `object` are described above `read_object`, near the end of this file.
+-- The fields of `object` are described above `new_object`, near the end of this file.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
 --@import grace: prolong_for_grace
@@ -193,14 +193,15 @@ local function expire(object)
 end
 
 -- Reads the number of waiters and the next expiry, and frees expired leases. Records until when the object is *calm*:
--- nobody waits and no lease expires, so that calls can skip this function.
-local function review(object)
+-- nobody waits and no lease expires, so that calls can skip this function. `had_waiters` is true if a waiter has ended
+-- the last calm.
+local function review(object, had_waiters)
   object.waiters = call('HLEN', object.waiting)
-  if object.waiters == 0 then
-    -- Fail before the first write if a user has put something else under our Redis keys. While requests wait, that was
-    -- checked before the first of them queued, and would slow down every hand-over.
+  if object.waiters == 0 and not had_waiters then
+    -- Fail before the first write if a user has put something else under our Redis keys. After requests have waited,
+    -- that was checked before the first of them queued, and would slow down every hand-over.
     check_types(object, TYPES)
-  elseif object.cap then
+  elseif object.waiters > 0 and object.cap then
     shares.load_queued(object) -- which namespaces have waiters, for `maxPerNamespace`
   end
   -- `finish` compares these two with their values at the end of the call, to see if waiters need a message.
@@ -270,17 +271,13 @@ local function terms_of(object)
     local policy, bypass, watched, waited, longest, offered, guarded, several = unpack(call('HMGET', object.meta,
       'policy', 'bypass', 'watched', 'waited', 'longest', 'offered', 'guarded', 'several'))
     object.terms = {
-      policy = policy, bypass = tonumber(bypass) or 0, watched = tonumber(watched) or 0, waited = tonumber(waited) or 0,
-      longest = tonumber(longest) or 0, offered = tonumber(offered) or 0, guarded = tonumber(guarded) or 0,
-      several = several,
+      policy = policy, bypass = tonumber(bypass) or 0, watched = number_in(watched) or 0,
+      waited = tonumber(waited) or 0, longest = tonumber(longest) or 0, offered = number_in(offered) or 0,
+      guarded = number_in(guarded) or 0, several = several,
     }
   end
   return object.terms
 end
-
-local read_hash = plain.reader{
-  'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
-}
 
 -- The fields of `object`, for the kinds that grant permits. lib/latch describes the object of a latch.
 --
@@ -410,45 +407,58 @@ local read_hash = plain.reader{
 --   is_new         A flag: the object did not exist before this call. `lifecycle.begin_epoch` sets it for lib/ejection.
 --   needs_review   A flag: `newest` has changed, so waiters may have lost. lib/conflicts sets and clears it.
 
--- Returns the table of an object as its hash has it. The second and third result are the stored sums of the namespaces'
--- permits and the stored token, as text.
-local function read_object(id, meta)
-  local values, features = read_hash(meta)
-  local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
+-- Returns the table of a plain object, given the result of `plain.read_main`. The second and third result are the
+-- stored `calm` and the stored token, as text.
+local function new_object(id, meta, main_values)
+  local epoch, permits, ttl, token, extra, grants, expiries, calm = unpack(main_values, 1, 8)
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = epoch,
-    permits = tonumber(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
-    extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumber(expiries) or 0,
-    calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
-    features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
-    keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
+    permits = number_in(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
+    extra = number_in(extra) or 0, grants = tonumber(grants) or 0, expiries = number_in(expiries) or 0,
+    calm = number_in(calm) or 0, keyed = false, kept = 0, wanted = 0, features = {}, done = false, keyttl = WAITER_TTL,
     waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
     has_new_spec = false,
+    -- Naming the unset fields makes room for them. A table that grows later copies all its fields.
+    head = nil, head_before = nil, expiry_before = nil, terms = nil, promoted = nil, moment = nil,
   }
-  return object, sums, token
+  return object, calm, token
 end
 
--- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
--- object in another way. `use` says whether a missing key is created, and whether the call keeps a key alive: see
--- `keys.follow`.
-local function open(id, meta, use)
-  local object, stored_sums, stored_token = read_object(id, meta)
-  local features = object.features
-  keys.note_parent(object)
-  OBJECTS[#OBJECTS + 1] = object
-  OBJECTS[id] = object
+-- Reads the features of an object, and the fields that come with them.
+local function load_features(object, main_values, stored_token)
+  local values, features = plain.read_further(object.meta, main_values)
+  local keyed, kept, wanted, stored_sums = unpack(values, 1, 4)
+  object.keyed, object.kept, object.wanted = keyed, kept and score_of(kept) or 0, number_in(wanted) or 0
+  object.features, object.done, object.conflict = features, features.done or false, features.conflict
+  object.cap, object.window = number_in(features.cap), number_in(features.window)
+  object.keyttl = tonumber(features.keyttl) or WAITER_TTL
   if features.limit or features.paused or object.parent then
     limits.load(object, features.limit, features.paused) -- pauses, slots, and what a key inherits
   end
   if object.cap then
     shares.load(object, stored_sums, stored_token)
   end
+end
+
+-- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
+-- object in another way. `use` says whether a missing key is created, and whether the call keeps a key alive: see
+-- `keys.follow`.
+local function open(id, meta, use)
+  local main_values = meta == KEY and KEY_HASH or plain.read_main(meta)
+  KEY_HASH = nil -- the call may write from now on
+  local object, stored_calm, stored_token = new_object(id, meta, main_values)
+  keys.note_parent(object)
+  OBJECTS[#OBJECTS + 1] = object
+  OBJECTS[id] = object
+  if object.parent or not object.epoch or not plain.lacks_features(main_values) then
+    load_features(object, main_values, stored_token)
+  end
   if object.calm <= NOW then -- until then, neither the queue nor the leases need to be read
-    review(object)
+    review(object, stored_calm == '0')
   end
   keys.follow(object, use, lifecycle)
-  if features.maxhold and object.epoch then
+  if object.features.maxhold and object.epoch then
     lifecycle.review_leases(object) -- marks those that have exceeded maxHold
   end
   return object

@@ -34,40 +34,62 @@ local FEATURES = {'paused', 'limit'}
 add_special(FEATURES, FIELDS.permit_spec)
 add_special(FEATURES, FIELDS.permit_state)
 
--- Returns a function that reads an object's hash in one command, given its Redis key. That function returns a list that
--- begins with the values of the fields `names`, and a table of the features that the object has: name -> value.
-function plain.reader(names)
-  local first_feature = #names + 1
-  add_special(names, FEATURES)
-  return function(meta)
-    local values, features = call('HMGET', meta, unpack(names)), {}
-    for i = first_feature, #names do
-      if values[i] then
-        features[names[i]] = values[i]
-      end
+-- The features that mean nothing without another: the first two need `keyttl`, and `slots` needs `limit`.
+local DEPENDENT = {defaultkeyttl = true, overrides = true, slots = true}
+
+-- Adds to `features` those of the fields `names`, from the index `first` on, that have one of the `values`.
+local function add_features(features, names, values, first)
+  for i = first, #names do
+    if values[i] then
+      features[names[i]] = values[i]
     end
-    return values, features
   end
 end
 
--- Returns a function that reads an object's hash in one command, given its Redis key. That function returns a list that
--- begins with the values of the fields `names`, or nil if the object has a feature that is not in the set `handled`.
-function plain.reader_if_plain(names, handled)
-  local first_feature = #names + 1
-  for i = 1, #FEATURES do
-    if not handled[FEATURES[i]] then
-      names[#names + 1] = FEATURES[i]
+local PARENT_FIELDS = {'keyed', 'permits'}
+local FIRST_PARENT_FEATURE = #PARENT_FIELDS + 1
+add_special(PARENT_FIELDS, FEATURES)
+
+-- Reads the hash of a keyed object for one of its keys, given its Redis key. Returns the values of the PARENT_FIELDS,
+-- and a table of the features that the object has: name -> value.
+function plain.read_parent(meta)
+  local values, features = call('HMGET', meta, unpack(PARENT_FIELDS)), {}
+  add_features(features, PARENT_FIELDS, values, FIRST_PARENT_FEATURE)
+  return values, features
+end
+
+-- Each field that a command names costs as much as a small command, even if the hash lacks it. So most calls read only
+-- the MAIN_FIELDS, and only an object with one of those features is asked for the FURTHER_FIELDS.
+local MAIN_FIELDS = {'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm'}
+local FURTHER_FIELDS = {'keyed', 'kept', 'wanted', 'shares'}
+local FIRST_MAIN_FEATURE, FIRST_FURTHER_FEATURE = #MAIN_FIELDS + 1, #FURTHER_FIELDS + 1
+for i = 1, #FEATURES do
+  local fields = DEPENDENT[FEATURES[i]] and FURTHER_FIELDS or MAIN_FIELDS
+  fields[#fields + 1] = FEATURES[i]
+end
+
+-- Returns the values of the MAIN_FIELDS of an object's hash, given its Redis key.
+function plain.read_main(meta)
+  return call('HMGET', meta, unpack(MAIN_FIELDS))
+end
+
+-- True if the result of `read_main` has no feature, apart from the one whose name is `handled`.
+function plain.lacks_features(main_values, handled)
+  for i = FIRST_MAIN_FEATURE, #MAIN_FIELDS do
+    if main_values[i] and MAIN_FIELDS[i] ~= handled then
+      return false
     end
   end
-  return function(meta)
-    local values = call('HMGET', meta, unpack(names))
-    for i = first_feature, #names do
-      if values[i] then
-        return nil
-      end
-    end
-    return values
-  end
+  return true
+end
+
+-- Completes the result of `read_main`. Returns the values of the FURTHER_FIELDS, and a table of all features that the
+-- object has: name -> value.
+function plain.read_further(meta, main_values)
+  local values, features = call('HMGET', meta, unpack(FURTHER_FIELDS)), {}
+  add_features(features, MAIN_FIELDS, main_values, FIRST_MAIN_FEATURE)
+  add_features(features, FURTHER_FIELDS, values, FIRST_FURTHER_FEATURE)
+  return values, features
 end
 
 -- Brings the features of an opened object up to date with a new spec.

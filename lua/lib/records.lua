@@ -50,9 +50,10 @@ end
 
 -- Appends the names and values of a record to a list, and returns the list. Fields that are false are left out.
 function records.append(list, record)
+  local count = #list
   for name, value in pairs(record) do
     if value then
-      list[#list + 1], list[#list + 2] = name, value
+      list[count + 1], list[count + 2], count = name, value, count + 2
     end
   end
   return list

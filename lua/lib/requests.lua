@@ -49,7 +49,7 @@ local function parse_items(items_text)
   for word in string.gmatch(string.sub(items_text, 1, LONGEST_ITEMS), '%S+') do
     local object_id, permits = string.match(word, '^(.-)=(%d+)$')
     if object_id then
-      items[#items + 1] = {id = object_id, permits = tonumber(permits)}
+      items[#items + 1] = {id = object_id, permits = number_in(permits)}
     end
   end
   return items
@@ -67,10 +67,10 @@ local function read_request(id)
     return nil
   end
   local request = {
-    id = id, holder = holder, items = parse_items(items), priority = tonumber(priority), seq = tonumber(seq),
-    since = tonumber(since), aged = tonumber(aged), ttl = tonumber(ttl),
-    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = tonumber(moves),
-    client = client or '', followed = followed, time = tonumber(time), work = work or '',
+    id = id, holder = holder, items = parse_items(items), priority = number_in(priority), seq = tonumber(seq),
+    since = tonumber(since), aged = tonumber(aged), ttl = number_in(ttl),
+    pod = guest_pod or pod, uid = guest_uid or uid, node = node, look = tonumber(look), moves = number_in(moves),
+    client = client or '', followed = followed, time = number_in(time), work = work or '',
     competitor = competitor, is_hold = hold ~= false, winner = winner, listener = listener,
   }
   return request

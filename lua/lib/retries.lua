@@ -15,7 +15,7 @@ end
 
 -- Stores a value for a minute, such as the reply to the request with the id `what`.
 local function remember(object, what, outcome)
-  call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL)
+  call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL_TEXT)
 end
 
 -- Returns what `remember` has stored, or false.

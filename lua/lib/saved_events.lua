@@ -67,7 +67,7 @@ end
 -- Counts the event of a request for an existing object with permits, and copies events if that completes a batch.
 -- `kind` is the type of the event.
 function saved_events.note_request(object, kind)
-  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', 1)) -- nil if the server refuses, as at maxmemory
+  local count = tonumber(try('HINCRBY', object.meta, 'unsaved', '1')) -- nil if the server refuses, as at maxmemory
   if not count or count < BATCH then
     return
   end

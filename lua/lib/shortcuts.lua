@@ -2,7 +2,8 @@
 -- member. The object must be plain (see lib/plain) and *calm*: nobody waits, and no lease has expired.
 --
 -- Keeps no Redis key of its own. A shortcut writes exactly what its operation would, or returns nil before its first
--- write. tests/lua/test_shortcuts.py compares the two. `args` is the ARGV of permit_acquire or permit_release.
+-- write. tests/lua/test_shortcuts.py compares the two. `args` is the ARGV of permit_acquire or permit_release. A
+-- shortcut that gives up also returns what it has read of the object's hash, so that the operation need not read that.
 --
 -- A shortcut runs before `begin_call`, so it lacks that check for a cluster that moves the hash slot. Instead it reads
 -- a Redis key that does not exist before its first write: the request's hash, or the stored reply.
@@ -23,11 +24,8 @@ local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local AT_SIGN, SLASH = 64, 47 -- the bytes of '@' and '/'
 local FIRST_OPTION = 10 -- its position in the arguments of permit_acquire
 local LONGEST_TTL = 2 ^ 40
-local MEMORY_TTL_TEXT = MEMORY_TTL .. ''
 local NO_NEXT_CHANGE = -1
-
-local read_for_acquire = plain.reader_if_plain({'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}, {})
-local read_for_release = plain.reader_if_plain({'calm', 'extra', 'expiries', 'epoch'}, {conflict = true})
+local CALM_INDEX = 8 -- of the field `calm` in the result of `plain.read_main`
 
 -- True if a request is for one permit at priority 0, and is neither a guest's ('@team-a/x') nor parked ('pod/<uid>').
 local function is_ordinary(request_id, holder, priority, permits)
@@ -68,20 +66,21 @@ local function split_for_acquire(meta)
   return prefix, kind, name
 end
 
--- Returns the fields of an object that an acquire needs: until when it is calm, its permits, its default TTL as text,
--- its last token, the permits in use beyond one per lease, and its number of grants. Returns nil if the object is not
--- plain, or is not marked as calm.
-local function read_counters(meta)
-  local fields = read_for_acquire(meta)
-  if not fields then
+-- Returns until when an object is calm, or nil if it is not marked so, or has another feature than `handled`. `hash` is
+-- the result of `plain.read_main`.
+local function calm_until_of(hash, handled)
+  local calm = hash[CALM_INDEX]
+  if not calm or calm == '0' or not plain.lacks_features(hash, handled) then
     return nil
   end
-  local calm, permits, ttl, token, extra, grants = unpack(fields, 1, 6)
-  local calm_until = tonumber(calm) or 0
-  if calm_until == 0 then
-    return nil
-  end
-  return calm_until, tonumber(permits), ttl, tonumber(token), tonumber(extra), tonumber(grants)
+  return tonumber(calm)
+end
+
+-- Returns the fields of an object that an acquire needs: its permits, its default TTL as text, its last token, the
+-- permits in use beyond one per lease, and its number of grants.
+local function counters_of(hash)
+  local permits, ttl, token, extra, grants = unpack(hash, 2, 6)
+  return number_in(permits), ttl, tonumber(token), number_in(extra), tonumber(grants)
 end
 
 -- Returns the TTL of a new lease, as a number and as text. Returns nil unless it is from 1 to LONGEST_TTL.
@@ -158,30 +157,32 @@ local function acquire_shortcut(meta, args)
     return nil
   end
 
-  local calm_until, permits, object_ttl, last_token, extra_permits, grants = read_counters(meta)
+  local hash = plain.read_main(meta)
+  local calm_until = calm_until_of(hash)
   if not calm_until then
-    return nil
+    return nil, hash
   end
   local has_waited = call('HLEN', prefix .. 'request:' .. request_id) > 0
   if has_waited then
-    return nil
+    return nil, hash
   end
 
-  NOW, NOW_US = read_clock()
+  set_clock()
+  local permits, object_ttl, last_token, extra_permits, grants = counters_of(hash)
   local ttl, ttl_text = choose_ttl(asked_ttl, object_ttl)
   local has_all_numbers = ttl and permits and last_token and extra_permits and grants
   if calm_until <= NOW or not has_all_numbers then
-    return nil
+    return nil, hash
   end
-  local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
+  local leases, now, ends = meta .. ':leases', NOW_TEXT, text(NOW + ttl)
   local in_use = call('ZCARD', leases) + extra_permits
   if in_use + 1 > permits then
-    return nil
+    return nil, hash
   end
 
   -- The first write. With NX it changes nothing for a holder that has a lease.
   if call('ZADD', leases, 'NX', ends, holder) == 0 then
-    return nil
+    return nil, hash
   end
   local lease_hash, token = meta .. ':lease:' .. holder, token_after(last_token)
   call('HSET', lease_hash, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', request_id,
@@ -209,21 +210,6 @@ local function token_of_sole_member(lease_hash, member)
   return token
 end
 
--- Returns until when an object is calm, and its number of expired leases as text. Returns nil unless the object exists,
--- is plain, is marked as calm, and has only leases of one permit, for which `weights` needs no change.
-local function read_calm(meta)
-  local fields = read_for_release(meta)
-  if not fields then
-    return nil
-  end
-  local calm, extra_permits, expiries, epoch = unpack(fields, 1, 4)
-  local calm_until = tonumber(calm) or 0
-  if not epoch or calm_until == 0 or extra_permits ~= '0' then
-    return nil
-  end
-  return calm_until, expiries
-end
-
 -- Returns the reply of permit_release, or nil if the general path must decide.
 local function release_shortcut(meta, args)
   local request_id, holder, asked_token, event, detail, member, scope, result = unpack(args, 1, 8)
@@ -234,27 +220,30 @@ local function release_shortcut(meta, args)
     return nil
   end
 
-  local calm_until, expiries = read_calm(meta)
-  if not calm_until then
-    return nil
+  local hash = plain.read_main(meta)
+  local epoch, _, _, _, extra_permits, _, expiries = unpack(hash, 1, 7)
+  local calm_until = calm_until_of(hash, 'conflict')
+  -- With leases of several permits, `weights` may need a change.
+  if not calm_until or not epoch or extra_permits ~= '0' then
+    return nil, hash
   end
   local reply_key = meta .. ':did:' .. request_id
   local is_repeated_call = call('GET', reply_key) -- the general path answers it with the stored reply
   if is_repeated_call then
-    return nil
+    return nil, hash
   end
 
-  NOW, NOW_US = read_clock()
+  set_clock()
   local lease_hash = meta .. ':lease:' .. holder
   local token = token_of_sole_member(lease_hash, member)
   local is_callers_lease = token and (asked_token == '' or asked_token == token)
   if calm_until <= NOW or not is_callers_lease then
-    return nil
+    return nil, hash
   end
 
   -- The first write.
   if call('ZREM', meta .. ':leases', holder) == 0 then
-    return nil
+    return nil, hash
   end
   call('UNLINK', lease_hash, meta .. ':spare:' .. holder) -- the second is a copy of the hash, for outages
   if expiries ~= '0' then
@@ -262,6 +251,6 @@ local function release_shortcut(meta, args)
   end
   call('SET', reply_key, RELEASED, 'PX', MEMORY_TTL_TEXT)
   add_event(meta, event, holder, token, '', detail)
-  announce_at(prefix, kind .. '/' .. name, text(NOW))
+  announce_at(prefix, kind .. '/' .. name, NOW_TEXT)
   return {RELEASED, NO_NEXT_CHANGE}
 end

@@ -162,9 +162,12 @@ def test_a_global_is_found() -> None:
 def test_only_variables_that_every_call_begins_with_are_ever_changed() -> None:
     """A library's variables survive a call, also a failed one."""
     changed = set().union(*(function.changes() for function in compile_lua(BODY).inner))
-    begun = re.search(r"function begin_call.+?^end", code_of("lib/base.lua"), re.DOTALL | re.MULTILINE)
+    begun = re.search(
+        r"function set_clock.+?function begin_call.+?^end", code_of("lib/base.lua"), re.DOTALL | re.MULTILINE
+    )
     assert begun
-    for name in changed - {"call", "try"}:  # `provide` sets these two before
+    builtins = {"ipairs", "math", "pairs", "string", "tonumber", "unpack"}  # they get the same values in any call
+    for name in changed - builtins - {"call", "try"}:  # `provide` sets these two before
         assert re.search(rf"^  [A-Z_, ]*\b{name}\b[A-Z_, ]* = ", begun[0], re.MULTILINE), name
 
 
