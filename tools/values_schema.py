@@ -54,6 +54,7 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "priorityClass.value": {"minimum": -2147483648, "maximum": 1000000000},
     "pullPolicy": _PULL,
     "pullSecrets": {"items": _TEXT},
+    "webhook.sidecar.inject": {"enum": ["always", "when-needed"]},
     "webhook.sidecar.resources": {"minLength": 1},
     "webhook.sidecar.user": {"type": ["string", "integer"], "minimum": 1, "pattern": "^(none|[1-9][0-9]*)$"},
     "webhook.connect": {"enum": ["auto", "all", "detected"]},

@@ -210,6 +210,8 @@ spec:
               value: ghcr.io/konductor/konductor-slim:0.8.0
             - name: KONDUCTOR_SIDECAR_PULL_POLICY
               value: IfNotPresent
+            - name: KONDUCTOR_SIDECAR_INJECT
+              value: always
             - name: KONDUCTOR_SIDECAR_RESOURCES
               value: cpu=10m:500m,memory=32Mi:128Mi
             - name: KONDUCTOR_SIDECAR_USER

@@ -108,6 +108,10 @@ webhook:
   podVariables: [POD_NAME, POD_NAMESPACE, POD_UID, NODE_NAME]
   # The containers that it adds to pods.
   sidecar:
+    # Which pods with locks get a sidecar, unless they have the annotation konductor.io/sidecar. always: all of them.
+    # when-needed: only those that need one. The others start faster, but wait unscheduled, and depend on the controller
+    # for their locks. docs/without-a-sidecar.md has the rules.
+    inject: always
     # Requests and limits of each container, as resource=request:limit. The annotation konductor.io/resources overrides
     # them.
     resources: cpu=10m:500m,memory=32Mi:128Mi

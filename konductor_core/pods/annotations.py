@@ -45,6 +45,7 @@ __all__ = [
     "RUN_DIRECTORY",
     "SCHEDULING_GATE",
     "SENTINEL_KEYS",
+    "SIDECAR_DROPPED",
     "STOPPED",
     "SUPERSEDED",
     "SYSTEM_NAMESPACE",
@@ -158,7 +159,9 @@ class Annotation(StrEnum):
         (
             "With `false`, Konductor adds no container to the pod. The pod waits unscheduled, and the controller "
             "acquires and releases its locks. The locks cover the init containers too, and last until the pod has "
-            "ended. See [Locks without a sidecar](without-a-sidecar.md)."
+            "ended. See [Locks without a sidecar](without-a-sidecar.md).\n\n"
+            "An administrator can make `false` the [default for the pods that need no "
+            "sidecar](without-a-sidecar.md#no-sidecar-by-default). With `true`, such a pod keeps its sidecar."
         ),
         "false",
     )
@@ -592,6 +595,9 @@ MAX_HOLD_EXCEEDED: Final = "MaxHoldExceeded"
 LEASE_LOST: Final = "LeaseLost"
 """The value of the annotation `STOPPED` for `on-lost`. It also begins the termination message of a sidecar that has
 sent SIGTERM."""
+
+SIDECAR_DROPPED: Final = f"webhook.{PREFIX}sidecar-dropped"
+"""Annotation of a pod whose `sidecar: "false"` the webhook has written, and not the pod's author."""
 
 COORDINATED_LABEL: Final = f"{PREFIX}coordinated"
 """Label of the pods that the webhook has changed. The controller watches the pods that have it, whatever its value."""

@@ -90,6 +90,7 @@ def test_a_digest_pins_an_image_until_another_tag_is_chosen() -> None:
         "controller.replicas=two",
         "controller.tenancy=each",
         "webhook.connect=none",
+        "webhook.sidecar.inject=never",
         "redis.maxmemory=lots",
         "redis.userId=0",
         "image.pullPolicy=always",

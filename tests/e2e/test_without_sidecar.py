@@ -6,9 +6,9 @@ import shlex
 import pytest
 
 from tests.e2e.cluster import kubectl, lose_everything, new_namespace
-from tests.e2e.installation import CONTROLLER
-from tests.e2e.pods import annotated, job
-from tests.e2e.programs import konductor
+from tests.e2e.installation import CONTROLLER, with_webhook_settings
+from tests.e2e.pods import annotated, ended, job
+from tests.e2e.programs import STAY, konductor
 from tests.recipes.apps import CONTAINER, App, runnable, soon
 from tests.recipes.pages import block, manifests
 
@@ -53,6 +53,41 @@ def finish_load(namespace):
 def test_pods_take_turns_and_read_their_tokens_and_slots(namespace):
     start_load(namespace)
     finish_load(namespace)
+
+
+def test_the_chart_drops_the_sidecar_of_new_pods_that_need_none(namespace):
+    def has_sidecar(pod):
+        return "konductor-keeper" in [container["name"] for container in pod["spec"].get("initContainers", ())]
+
+    def next_pod_has_sidecar():
+        trial = json.dumps(annotated("trial", "true", acquire_mutex="m"))
+        return has_sidecar(json.loads(namespace("create", "--dry-run=server", "-o", "json", "-f", "-", given=trial)))
+
+    namespace.apply(konductor("Mutex", "m"))
+    with with_webhook_settings("webhook.sidecar.inject=when-needed"):
+        assert "Warning" not in namespace.apply(job("first", annotated("", STAY, acquire_mutex="m")))
+        namespace.until_status("job/first", {"ready": 1})
+        (first,) = namespace.get("pods")["items"]
+        assert (has_sidecar(first), first["metadata"]["annotations"]["konductor.io/sidecar"]) == (False, "false")
+        assert "konductor.io/sidecar" not in namespace.get("job/first")["spec"]["template"]["metadata"]["annotations"]
+        needing = [
+            annotated("chosen", "true", acquire_mutex="m", sidecar="true"),
+            annotated("expiring", "true", acquire_mutex="m", ttl="1m"),
+        ]
+        assert "Warning" not in namespace.apply(annotated("second", "true", acquire_mutex="m"), *needing)
+        namespace.until_status("mutex/m", {"waiting": 3})
+
+    # Taking the value back changes only the pods that are created afterwards.
+    assert next_pod_has_sidecar()
+    assert namespace.get(f"pod/{first['metadata']['name']}")["status"]["phase"] == "Running"
+    namespace.until_status("mutex/m", {"waiting": 3})
+    namespace("delete", "job/first")
+    ended(namespace, "second", "chosen", "expiring")
+    assert [has_sidecar(namespace.get(f"pod/{name}")) for name in ("second", "chosen", "expiring")] == [
+        False,
+        True,
+        True,
+    ]
 
 
 def test_the_leases_outlast_data_loss_and_a_new_resource(namespace):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -139,6 +140,20 @@ def test_a_pod_is_refused_in_one_line_or_valid_and_the_users_containers_keep_all
     assert kept_spec == without(sent["spec"], "initContainers", "containers", "volumes")
 
 
+@given(pods())
+@settings(max_examples=150, suppress_health_check=[HealthCheck.too_slow])
+def test_no_sidecar_by_default_changes_no_refusal_and_adds_no_warning(sent: dict[str, Any]) -> None:
+    when_needed = replace(DEFAULTS, sidecar="when-needed")
+    request = Request("uid", ("", "Pod"), "CREATE", "etl", "p", "", sent, {})
+    usual, verdict = mutate(request, DEFAULTS), mutate(request, when_needed)
+    assert verdict.refusal == usual.refusal
+    assert set(verdict.warnings) <= set(usual.warnings)
+    if verdict.refusal is None:
+        found = dict(inject(sent, when_needed).pod)
+        assert problems(found) == []
+        assert inject(found, when_needed).pod == found
+
+
 SCALARS = st.one_of(st.none(), st.booleans(), st.integers(), st.floats(allow_nan=False), st.text(max_size=5))
 KEYS = st.sampled_from(
     [
@@ -195,3 +210,4 @@ def test_an_object_of_any_shape_gets_a_verdict(
     for decide in (mutate, validate):
         verdict = decide(request, Defaults(image="i"))
         assert verdict.refusal is None or "\n" not in verdict.refusal
+        assert decide(request, Defaults(image="i", sidecar="when-needed")).refusal == verdict.refusal

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import MIRROR_LABEL
+from konductor_core.pods.annotations import MIRROR_LABEL, SIDECAR_DROPPED
 from konductor_core.pods.typo_warnings import selector_warnings
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.kube_objects import KubeObject, KubePod
@@ -89,7 +89,8 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
 
 def _is_written_by_hand(pod: KubePod) -> bool:
     """Return whether a new pod has no workload, and is neither restored from a backup nor reviewed a second time."""
-    return not pod.controller and not any(is_ours(container) for container in pod.init_containers)
+    was_injected = SIDECAR_DROPPED in pod.annotations or any(is_ours(container) for container in pod.init_containers)
+    return not pod.controller and not was_injected
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:

@@ -74,6 +74,13 @@ def _option[F: Callable[..., Any]](name: str, variable: str, text: str, **more: 
     type=click.Choice(("init", "schedule")),
 )
 @_option(
+    "--sidecar",
+    "KONDUCTOR_SIDECAR_INJECT",
+    "Whether a pod with locks and without the annotation konductor.io/sidecar gets a sidecar that it does not need.",
+    default="always",
+    type=click.Choice(("always", "when-needed")),
+)
+@_option(
     "--connect",
     "KONDUCTOR_CONNECT",
     "Containers that get the connection by default: all, or those detected to name koncli or Konductor. "
@@ -139,6 +146,7 @@ def command(log_level: str, log_format: str, **options: Any) -> None:  # noqa: A
         resources=tuple(Amount.parse(amount, "--resources") for amount in options["resources"].split(",")),
         run_as_user=_parse_user(options["run_as_user"]),
         wait_mode=options["wait_mode"],
+        sidecar=options["sidecar"],
         connect=options["connect"],
         pod_variables=_parse_pod_variables(options["pod_variables"]),
         **_redis_defaults(options["redis_url"]),

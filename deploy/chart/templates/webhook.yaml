@@ -208,6 +208,8 @@ subjects:
 - name: KONDUCTOR_SIDECAR_PULL_SECRETS
   value: {{ join "," . | quote }}
 {{- end }}
+- name: KONDUCTOR_SIDECAR_INJECT
+  value: {{ .Values.webhook.sidecar.inject }}
 - name: KONDUCTOR_SIDECAR_RESOURCES
   value: {{ .Values.webhook.sidecar.resources | quote }}
 - name: KONDUCTOR_SIDECAR_USER

@@ -12,9 +12,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.pods.annotation_values import AnnotationValues
-from konductor_core.pods.annotations import ENABLED_LABEL, RUN_DIRECTORY, TRUE, Annotation
+from konductor_core.pods.annotations import ENABLED_LABEL, RUN_DIRECTORY, SIDECAR_DROPPED, TRUE, Annotation
 from konductor_core.pods.meshes import PROXIES
 from konductor_core.pods.parsed_annotations import wants_sidecar
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.injection.environment import INJECTED_VARIABLES
 
@@ -51,7 +52,7 @@ def connected_containers(
         # Even with `detected`, the label connects a pod that neither waits, nor acquires, nor arrives.
         if setting != "detected" or not requested.asks:
             return names
-    elif namespace and _needs_no_redis(_annotations(pod)):
+    elif namespace and _needs_no_redis(pod):
         return []
     elif setting == "all":
         return names
@@ -60,10 +61,9 @@ def connected_containers(
 
 def namespace_may_decide(pod: Json, setting: ConnectSetting) -> bool:
     """Return whether `connected_containers` may need the pod's namespace. Raises `InvalidInput`."""
-    values = _annotations(pod)
-    if Annotation.CONNECT in values:
+    if Annotation.CONNECT in _annotations(pod):
         return False
-    if _needs_no_redis(values):
+    if _needs_no_redis(pod):
         return True
     return setting != "all" and not all(_is_detected(container, path) for container, path in _containers(pod))
 
@@ -86,10 +86,12 @@ def _containers(pod: Json) -> Iterator[tuple[Json, str]]:
                 yield container, f"spec.{key}."
 
 
-def _needs_no_redis(values: AnnotationValues) -> bool:
+def _needs_no_redis(pod: Json) -> bool:
     """Return whether the controller does everything for a pod: it has no sidecar, or it only has `wait-for`."""
+    values = _annotations(pod)
     if not wants_sidecar(values):
-        return True
+        # If the webhook has dropped the sidecar, the pod's author may rely on the connection of `webhook.connect=all`.
+        return SIDECAR_DROPPED not in KubeObject(pod).annotations
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import (
@@ -116,6 +116,8 @@ class Defaults:
     """What the LimitRanges and ResourceQuotas of the pod's namespace allow."""
     wait_mode: WaitMode = "init"
     """The mode of pods without the annotation `wait-mode`."""
+    sidecar: Literal["always", "when-needed"] = "always"
+    """Which of the pods that take locks, and lack the annotation `sidecar`, get a sidecar."""
     windows: frozenset[str] = frozenset()
     """The IDs of the pod's semaphores that are rate limits (`spec.window`), such as `semaphore/api`."""
     connect: ConnectSetting = "auto"

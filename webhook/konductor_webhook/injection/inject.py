@@ -4,6 +4,7 @@ A pod with annotations gets
 
 - the scheduling gate and the init containers of its `Plan`;
 - if it acquires: the annotations `on-lost` and `acquire-for`, where it relies on their defaults;
+- if it needs no sidecar, and `Defaults.sidecar` says so: the annotation `sidecar: "false"`;
 - if it acquires without a sidecar: a volume with the tokens and slots of its leases;
 - in all its containers: variables for its identity;
 - with a keeper, which is Konductor's sidecar: the shared volume in the app, and in init containers under the leases;
@@ -82,6 +83,7 @@ from konductor_webhook.injection.meshes import mesh_warnings
 from konductor_webhook.injection.mounts import RUN_MOUNT, moved_mounts, with_mount
 from konductor_webhook.injection.placement import is_ours, own_init_containers, place, with_volume
 from konductor_webhook.injection.pod_resources import within_pod
+from konductor_webhook.injection.sidecar_default import may_drop_sidecar, with_sidecar_dropped, with_sidecar_undecided
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -129,6 +131,20 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     Raises `InvalidInput` for unknown and malformed annotations, and for a spec that contradicts them.
     """
+    # Inject as if a sidecar were the default. Only this injection refuses, so the default changes no refusal.
+    usual = _inject_as_annotated(with_sidecar_undecided(pod), defaults, job)
+    if defaults.sidecar == "always" or not may_drop_sidecar(pod, usual.requested, defaults.windows):
+        return usual
+    try:
+        without_sidecar = _inject_as_annotated(with_sidecar_dropped(pod), defaults, job)
+    except InvalidInput:  # an annotation or a field of the pod needs the sidecar
+        return usual
+    adds_warning = not set(without_sidecar.warnings) <= set(usual.warnings)
+    return usual if adds_warning else without_sidecar
+
+
+def _inject_as_annotated(pod: Json, defaults: Defaults, job: PodJob) -> Injection:
+    """Do the work of `inject` for a pod whose annotations alone say whether it gets a sidecar."""
     original = pod
     pod = as_copy(original)  # changes only a pod that was copied from another, as by `kubectl debug`
     metadata = mapping(pod, "metadata")
