@@ -123,11 +123,11 @@ def test_kubectl_starts_six_times_however_many_jobs_there_are(cluster, flags):
 def test_a_job_that_has_taken_the_name_of_a_failed_one_is_not_deleted(cluster):
     successors = []
 
-    def replace_before_the_deletion(request):
-        if request == "delete jobs" and cluster.saved("unrelated").exists():
+    def replace_once_it_is_saved(_request):
+        if cluster.saved("unrelated").exists() and not successors:
             successors.append(cluster.add("unrelated", "", spec_of()))
 
-    cluster.refuse = replace_before_the_deletion
+    cluster.refuse = replace_once_it_is_saved
     assert cluster.rerun("job/unrelated") == []
     assert [cluster.jobs["unrelated"]] == successors
 
