@@ -47,14 +47,14 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
     Exit codes: 0 nothing was found, 4 something may never finish, 6 something can never finish.
     """
     from konductor_core.check.check import CheckReport
-    from konductor_core.check.documents import split_documents
+    from konductor_core.check.documents import split_files
     from konductor_core.check.findings import Finding
 
     if not paths and not files:
         raise InvalidInput("no manifests given: name a file, a folder, or - for stdin", hint="see koncli check --help")
     sources = paths + files
     texts = list(read_texts(sources))
-    documents = [document for source, text in texts for document in split_documents(text, source)]
+    documents = split_files(texts)
     if strict and not any(document.body.get("kind") for document in documents):
         names = [name for name, _ in texts] or sources
         report = CheckReport((Finding(names[0], 1, _NO_MANIFEST),))

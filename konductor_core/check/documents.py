@@ -10,16 +10,18 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 
+from konductor_core.models.document_limits import ValueBudget
 from konductor_core.models.documents import load_yaml
 from konductor_core.values.guests import SHARED_WITH
 from konductor_core.values.identity import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
 
 __all__ = [
@@ -31,6 +33,7 @@ __all__ = [
     "list_in",
     "mapping_in",
     "split_documents",
+    "split_files",
     "whole_in",
 ]
 
@@ -44,6 +47,10 @@ _FIELD_IN_MESSAGE: Final = re.compile(
     r"|(?<=spec\.)\w+\b(?!\.\w|:)"
     r"|\b[a-z]+[A-Z]\w+"  # a field such as activeDeadlineSeconds
 )
+_LINE: Final = re.compile(r"(?!\Z)[^\n\r\x85\u2028\u2029]*(?:\r\n|.)?", re.DOTALL)
+"""Matches a line of YAML with its line break."""
+_MAX_PARSED_CHARS: Final = 2**18
+"""The longest document that is parsed again to find a line. A longer one is only searched, to save memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +62,8 @@ class Document:
     """The name of the file."""
     line: int
     """The number of the document's first line in the file."""
-    lines: tuple[str, ...] = ()
+    text: str = ""
+    """The document's lines. Empty if they are not known."""
     template: Path = ()
     """Where the pod template is that findings are about. A document may have several."""
 
@@ -107,8 +115,8 @@ class Document:
 
     def anchor_in(self, message: str) -> str:
         """Return the first annotation, label or field of the document that a message of the webhook names."""
-        text = "\n".join(self.lines)
-        own = [name for name in _annotation_offsets(self.lines, self.template) if name.startswith(f"{GROUP}/")]
+        text = self.text
+        own = [name for name in _annotation_offsets(text, self.template) if name.startswith(f"{GROUP}/")]
         return next((anchor for anchor in (*_FIELD_IN_MESSAGE.findall(message), *own) if anchor in text), "apiVersion")
 
     def line_of(self, *anchors: str) -> int:
@@ -116,22 +124,24 @@ class Document:
 
         Else return the first line with all these anchors, else with the last one, else where the document begins.
         """
-        offset = _annotation_offsets(self.lines, self.template).get(anchors[0]) if anchors else None
+        offset = _annotation_offsets(self.text, self.template).get(anchors[0]) if anchors else None
         if offset is not None:
             return self.line + offset
         patterns = [re.compile(rf"(?<![-\w.]){re.escape(anchor)}(?![-\w])") for anchor in anchors]
         for wanted in (patterns, patterns[-1:]):
-            for number, line in enumerate(self.lines, self.line):
+            for number, line in enumerate(map(re.Match.group, _LINE.finditer(self.text)), self.line):
                 if not line.lstrip().startswith("#") and all(pattern.search(line) for pattern in wanted):
                     return number
         return self.line
 
 
 @lru_cache(maxsize=16)
-def _annotation_offsets(lines: tuple[str, ...], template: Path) -> dict[str, int]:
-    """Return the index of the line of each annotation of a template; none if these lines are no document alone."""
+def _annotation_offsets(text: str, template: Path) -> dict[str, int]:
+    """Return the index of the line of each annotation of a template; none if the text is no document alone."""
+    if len(text) > _MAX_PARSED_CHARS:
+        return {}
     try:
-        node = next(yaml.compose_all("\n".join(lines), getattr(yaml, "CSafeLoader", yaml.SafeLoader)))
+        node = next(yaml.compose_all(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))
         if isinstance(node, yaml.SequenceNode):  # an item of a List
             node = node.value[0]
         for step in (*template, "metadata", "annotations"):
@@ -141,16 +151,34 @@ def _annotation_offsets(lines: tuple[str, ...], template: Path) -> dict[str, int
         return {}
 
 
-def split_documents(text: str, source: str) -> list[Document]:
+def split_files(files: Iterable[tuple[str, str]]) -> list[Document]:
+    """Return the documents of all files of a command, each given by its name and its text. Raises `InvalidInput`."""
+    budget = ValueBudget()
+    return [document for source, text in files for document in split_documents(text, source, budget)]
+
+
+def split_documents(text: str, source: str, budget: ValueBudget | None = None) -> list[Document]:
     """Return the documents of a file with their places. Raises `InvalidInput` as `load_yaml` does."""
-    documents, lines = load_yaml(text, source), text.splitlines()
-    if not documents:
-        return []
-    ends = [line for _, line in documents[1:]] + [len(lines) + 1]
+    documents = load_yaml(text, source, budget)
+    first_lines = sorted({line for _, line in documents})
+    starts = list(_offsets_of_lines(text, first_lines))
+    spans = dict(zip(first_lines, pairwise([*starts, len(text)]), strict=True))
+    # Documents that begin in one line, as the items of a List in JSON do, leave the text to the last of them.
+    last_in_line = {line: index for index, (_, line) in enumerate(documents)}
     return [
-        Document(body, source, line, tuple(lines[line - 1 : max(end - 1, line)]))
-        for (body, line), end in zip(documents, ends, strict=True)
+        Document(body, source, line, text[slice(*spans[line])] if last_in_line[line] == index else "")
+        for index, (body, line) in enumerate(documents)
     ]
+
+
+def _offsets_of_lines(text: str, numbers: Iterable[int]) -> Iterator[int]:
+    """Yield the offset at which each of these lines begins. `numbers` ascend, and the first line is 1."""
+    lines = _LINE.finditer(text)
+    previous = 0
+    for number in numbers:
+        line = next(islice(lines, number - previous - 1, None), None)
+        yield line.start() if line else len(text)
+        previous = number
 
 
 def whole_in(parent: Json, key: str, otherwise: int) -> int:

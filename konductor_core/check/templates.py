@@ -10,7 +10,7 @@ from konductor_core.check.documents import Json, Path, items_in, mapping_in, who
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
 __all__ = ["JOB_MAKERS", "REPLICATED", "PodTemplate", "job_labels", "pod_counts", "templates_in"]
 
@@ -38,18 +38,30 @@ def templates_in(document: Json) -> Iterator[PodTemplate]:
     if document.get("kind") == "Pod":
         yield PodTemplate(document, (), {})
         return
-    pending: list[tuple[Any, Path, int]] = [(document, (), 1)]
-    while pending:
-        value, path, copies = pending.pop()
-        if isinstance(value, list):
-            pending += reversed([(child, (*path, index), copies) for index, child in enumerate(value)])
-        elif isinstance(value, Mapping):
+    # A stack of iterators, because JSON may be nested more deeply than Python's calls, and a list may be very long.
+    # Each has the values of one level with their paths, and how many times that level exists.
+    levels: list[tuple[Iterator[tuple[Path, Any]], int]] = [(iter([((), document)]), 1)]
+    while levels:
+        siblings, copies = levels[-1]
+        path, value = next(siblings, ((), None))
+        if value is None:
+            levels.pop()
+        elif isinstance(value, list):
+            levels.append((_collections_among(enumerate(value), path), copies))
+        else:
             template = mapping_in(value, "template")
             if items_in(mapping_in(template, "spec"), "containers"):
                 yield PodTemplate(template, (*path, "template"), value, copies)
                 continue
             replicas = whole_in(value, "replicas", 1) if template else 1  # of a JobSet's Jobs
-            pending += reversed([(child, (*path, key), copies * replicas) for key, child in value.items()])
+            levels.append((_collections_among(value.items(), path), copies * replicas))
+
+
+def _collections_among(children: Iterable[tuple[str | int, Any]], path: Path) -> Iterator[tuple[Path, Any]]:
+    """Yield the path and the value of each child that is a list or a mapping, and not empty."""
+    for key, child in children:
+        if child and isinstance(child, (list, Mapping)):
+            yield (*path, key), child
 
 
 def job_labels(kind: str, body: Json, template: Json) -> Json | None:

@@ -11,19 +11,20 @@ import json
 import logging
 import math
 import re
+from collections import Counter
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 import yaml
 
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.models.yaml_limits import check_limits
+from konductor_core.models.document_limits import ValueBudget, count_json_values, count_yaml_values
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    Node = Any
-    """A node of PyYAML, whose types leave out its `id`."""
+    Event = Any
+    """An event of PyYAML's parser, whose types leave out some fields."""
 
 __all__ = ["Document", "dump_yaml", "load_yaml"]
 
@@ -33,15 +34,18 @@ Document = tuple[dict[str, Any], int]
 log = logging.getLogger(__name__)
 
 
-def load_yaml(text: str, source: str) -> list[Document]:
+def load_yaml(text: str, source: str, budget: ValueBudget | None = None) -> list[Document]:
     """Return the documents of `text`, also those inside a `kind: List`. Skip empty ones.
 
     `source` is the file's name for errors: `source:line:column: …`. Raises `InvalidInput` for text that is neither YAML
     nor JSON, and for a document that is no mapping. A key that is given twice has its last value, and logs a warning.
+
+    The text's values are taken from `budget`, which a command shares among its files. Raises `InvalidInput` if they
+    are too many.
     """
     documents: list[Document] = []
     try:
-        values = list(_values(_BYTE_ORDER_MARK.sub("", text), source))
+        values = list(_values(_BYTE_ORDER_MARK.sub("", text), source, budget or ValueBudget()))
     except InvalidInput as error:
         if "{{" in text:
             error.hint = "render the templates of a Helm chart first: helm template CHART > rendered.yaml"
@@ -94,9 +98,10 @@ def _mapping(value: object, where: str) -> dict[str, Any]:
     raise InvalidInput(f"{where}: {quoted(value)} is not a manifest: begin it with apiVersion and kind")
 
 
-def _values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
+def _values(text: str, source: str, budget: ValueBudget) -> Iterator[tuple[object, int, list[int]]]:
     """Yield the value of each document, its line, and the lines of its `items` if those are known."""
     if text.lstrip()[:1] in {"{", "["}:
+        count = count_json_values(text, source, budget.left)
         try:
             yield from [(value, line, []) for value, line in _json_values(text, source)]
         except json.JSONDecodeError:
@@ -104,8 +109,9 @@ def _values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
         except (ValueError, RecursionError) as error:
             raise InvalidInput(f"{source}: {_cause(error)}") from None
         else:
+            budget.left -= count
             return
-    yield from _yaml_values(text, source)
+    yield from _yaml_values(text, source, budget)
 
 
 _NON_SPACE: Final = re.compile(r"\S")
@@ -117,15 +123,17 @@ def _json_values(text: str, source: str) -> Iterator[Document]:
     def unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         mapping = dict(pairs)
         if len(mapping) < len(pairs):
-            keys = [key for key, _ in pairs]
-            _warn_of_duplicate(source, next(key for key in mapping if keys.count(key) > 1))
+            counts = Counter(key for key, _ in pairs)
+            _warn_of_duplicate(source, next(key for key in mapping if counts[key] > 1))
         return mapping
 
     decoder = json.JSONDecoder(object_pairs_hook=unique, parse_float=_typed)
-    end = 0
+    line, start, end = 1, 0, 0
     while begin := _NON_SPACE.search(text, end):
-        value, end = decoder.raw_decode(text, begin.start())
-        yield value, text.count("\n", 0, begin.start()) + 1
+        line += text.count("\n", start, begin.start())
+        start = begin.start()
+        value, end = decoder.raw_decode(text, start)
+        yield value, line
 
 
 def _warn_of_duplicate(where: str, key: str) -> None:
@@ -136,19 +144,19 @@ def _cause(error: Exception) -> str:
     return "nested too deeply" if isinstance(error, RecursionError) else str(error)
 
 
-def _yaml_values(text: str, source: str) -> Iterator[tuple[object, int, list[int]]]:
-    """Yield what `_values` yields, for YAML. PyYAML only makes the nodes; `_Reader` gives them their values."""
+def _yaml_values(text: str, source: str, budget: ValueBudget) -> Iterator[tuple[object, int, list[int]]]:
+    """Yield what `_values` yields, for YAML. PyYAML only parses; `_Reader` makes the values."""
     line = 1
     try:
         # Without libyaml, PyYAML uses its own scanner, which rejects some tabs that kubectl accepts.
         loader_class: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-        check_limits(yaml.parse(text, loader_class), len(text), source)
-        loader = loader_class(text)
-        loader.resolve = _tag
-        while loader.check_node():
-            node = loader.get_node()
-            line = node.start_mark.line + 1
-            yield _Reader(source).value(node), line, _item_lines(node)
+        budget.left -= count_yaml_values(yaml.parse(text, loader_class), len(text), source, budget.left)
+        events: Iterator[Event] = yaml.parse(text, loader_class)
+        for event in events:
+            if isinstance(event, yaml.DocumentStartEvent):
+                reader, root = _Reader(events, source), next(events)
+                line = root.start_mark.line + 1
+                yield reader.read(root).value, line, reader.item_lines
     except yaml.reader.ReaderError as error:
         line = text.encode().count(b"\n", 0, error.position) + 1
         raise InvalidInput(f"{source}:{line}: not YAML: it contains a control character") from None
@@ -174,89 +182,110 @@ def _refuse_yaml(error: Any, text: str, source: str) -> NoReturn:  # noqa: ANN40
     raise InvalidInput(f"{source}:{mark.line + 1}:{mark.column + 1}: not YAML: {problem}") from None
 
 
-def _item_lines(node: Node) -> list[int]:
-    """Return the line of each of the document's `items`, if it has any."""
-    pairs: list[tuple[Node, Node]] = node.value if node.id == "mapping" else []
-    for key, value in pairs:
-        if key.value == "items" and value.id == "sequence":
-            return [item.start_mark.line + 1 for item in value.value]
-    return []
-
-
 _TEXT: Final = "tag:yaml.org,2002:str"
-_PLAIN: Final = "plain"
-"""The tag of a scalar without quotes and without a tag of its own."""
-
 _MERGE: Final = "<<"
-_TYPED: Final = frozenset({_PLAIN, *(f"tag:yaml.org,2002:{name}" for name in ("bool", "float", "int", "null"))})
+_TYPED: Final = frozenset(f"tag:yaml.org,2002:{name}" for name in ("bool", "float", "int", "null"))
 """The tags of the scalars that may be something else than text."""
 
 
-def _tag(_: object, value: str | None, implicit: Any) -> str:  # noqa: ANN401 - a pair for scalars, else a flag
-    """Return the tag of a node without one, in place of PyYAML's resolver."""
-    return _PLAIN if value is not None and implicit[0] else _TEXT
+def _is_plain(event: Event) -> bool:
+    """Return whether an event is a scalar without quotes and without a tag of its own."""
+    return isinstance(event, yaml.ScalarEvent) and event.implicit[0]
+
+
+class _Node(NamedTuple):
+    """A value, and the event with which it begins. For an alias, both are those of its anchor."""
+
+    value: object
+    start: Event
 
 
 class _Reader:
-    """Converts the nodes of one document to values. An alias gives the same object as its anchor, not a copy."""
+    """Converts the events of one document to values. An alias gives the same object as its anchor, not a copy.
 
-    def __init__(self, source: str) -> None:
+    PyYAML's own tree of nodes is not used, because it takes several times the memory of the values.
+    """
+
+    def __init__(self, events: Iterator[Event], source: str) -> None:
+        self.item_lines: list[int] = []
+        """The line of each of the document's `items`, if it has any."""
+        self._events = events
         self._source = source
-        self._values: dict[Node, object] = {}
+        self._anchors: dict[str, _Node] = {}
 
-    def value(self, node: Node) -> object:
-        """Convert a node to a value of JSON. Raises `InvalidInput` if JSON has no such value."""
-        if node not in self._values:
-            if node.id == "mapping":
-                self._values[node] = self._mapping(node)
-            elif node.id == "sequence":
-                self._values[node] = [self.value(item) for item in node.value]
-            else:
-                self._values[node] = self._scalar(node)
-        return self._values[node]
+    def read(self, start: Event, depth: int = 0, lines: list[int] | None = None) -> _Node:
+        """Read the value that begins with the event `start`. Raises `InvalidInput` if JSON has no such value.
 
-    def _scalar(self, node: Node) -> str | float | bool | None:
-        value = _typed(node.value) if node.tag in _TYPED else node.value
+        If the value is a list, the line of each item is appended to `lines`.
+        """
+        if isinstance(start, yaml.AliasEvent):
+            if start.anchor not in self._anchors:
+                self._refuse(start, "not YAML: found undefined alias")
+            return self._anchors[start.anchor]
+        if isinstance(start, yaml.MappingStartEvent):
+            node = _Node(self._mapping(depth), start)
+        elif isinstance(start, yaml.SequenceStartEvent):
+            node = _Node(self._list(depth, lines), start)
+        else:
+            node = _Node(self._scalar(start), start)
+        if start.anchor:
+            self._anchors[start.anchor] = node
+        return node
+
+    def _scalar(self, event: Event) -> str | float | bool | None:
+        value = _typed(event.value) if _is_plain(event) or event.tag in _TYPED else event.value
         if isinstance(value, float) and not math.isfinite(value):
-            self._refuse(node, f"{quoted(node.value)} is no number of JSON: put it in quotes")
+            self._refuse(event, f"{quoted(event.value)} is no number of JSON: put it in quotes")
         return value
 
-    def _mapping(self, node: Node) -> dict[str, object]:
+    def _list(self, depth: int, lines: list[int] | None) -> list[object]:
+        items = []
+        while not isinstance(event := next(self._events), yaml.SequenceEndEvent):
+            item = self.read(event, depth + 1)
+            items.append(item.value)
+            if lines is not None:
+                lines.append(item.start.start_mark.line + 1)
+        return items
+
+    def _mapping(self, depth: int) -> dict[str, object]:
         mapping: dict[str, object] = {}
         own_keys: set[str] = set()
-        for key_node, value_node in node.value:
-            if key_node.tag == _PLAIN and key_node.value == _MERGE:
-                mapping.update(self._merged(value_node))
+        while not isinstance(event := next(self._events), yaml.MappingEndEvent):
+            key_node = self.read(event, depth + 1)
+            if key_node.value == _MERGE and _is_plain(key_node.start):
+                mapping.update(self._merged(self.read(next(self._events), depth + 1)))
                 continue
             key = self._key(key_node)
             if key in own_keys:
-                _warn_of_duplicate(self._where(key_node), key)
+                _warn_of_duplicate(self._where(key_node.start), key)
             own_keys.add(key)
-            mapping[key] = self.value(value_node)
+            lines = None
+            if depth == 0 and key == "items":
+                lines = self.item_lines = []
+            mapping[key] = self.read(next(self._events), depth + 1, lines).value
         return mapping
 
-    def _merged(self, node: Node) -> dict[str, object]:
+    def _merged(self, node: _Node) -> dict[str, object]:
         """Return the entries that the key `<<` merges into a mapping. Of several sources, the first has precedence."""
-        value = self.value(node)
         merged: dict[str, object] = {}
-        for source in reversed(value) if isinstance(value, list) else [value]:
+        for source in reversed(node.value) if isinstance(node.value, list) else [node.value]:
             if not isinstance(source, Mapping):
-                self._refuse(node, f"{_MERGE} {quoted(value)} is not a mapping: name the anchor of one")
+                self._refuse(node.start, f"{_MERGE} {quoted(node.value)} is not a mapping: name the anchor of one")
             merged.update(source)
         return merged
 
-    def _key(self, node: Node) -> str:
+    def _key(self, node: _Node) -> str:
         """Return a mapping's key as text, since JSON has no other keys."""
-        key = self.value(node)
+        key = node.value
         if key is None or isinstance(key, (dict, list)):
-            self._refuse(node, f"{json.dumps(key)} cannot be a key: write text")
+            self._refuse(node.start, f"{json.dumps(key)} cannot be a key: write text")
         return key if isinstance(key, str) else json.dumps(key)
 
-    def _refuse(self, node: Node, why: str) -> NoReturn:
-        raise InvalidInput(f"{self._where(node)}: {why}")
+    def _refuse(self, event: Event, why: str) -> NoReturn:
+        raise InvalidInput(f"{self._where(event)}: {why}")
 
-    def _where(self, node: Node) -> str:
-        return f"{self._source}:{node.start_mark.line + 1}:{node.start_mark.column + 1}"
+    def _where(self, event: Event) -> str:
+        return f"{self._source}:{event.start_mark.line + 1}:{event.start_mark.column + 1}"
 
 
 _WORDS: Final[dict[str, bool | None]] = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, did_you_mean, instead, quoted, refuse_unknown
 from konductor_core.models import SPECS, Spec
@@ -13,6 +13,9 @@ from konductor_core.models.documents import Document, load_yaml
 from konductor_core.values.identity import API_VERSION, GROUP, Kind
 from konductor_core.values.labels import check_labels
 from konductor_core.values.names import check_name, check_namespace
+
+if TYPE_CHECKING:
+    from konductor_core.models.document_limits import ValueBudget
 
 __all__ = ["Document", "Manifest", "is_of_other_group", "load_yaml", "parse_documents"]
 
@@ -91,13 +94,15 @@ class Manifest:
         return document if status is None else {**document, "status": dict(status)}
 
 
-def parse_documents(text: str, source: str) -> list[Manifest]:
+def parse_documents(text: str, source: str, budget: ValueBudget | None = None) -> list[Manifest]:
     """Return the manifests in `text`, YAML or JSON. `source` is the file's name for errors.
+
+    `budget` has the number of values that the command may still read.
 
     Raises `InvalidInput`, beginning with `source:line:`, for any document that is no manifest of Konductor.
     """
     manifests = []
-    for document, line in load_yaml(text, source):
+    for document, line in load_yaml(text, source, budget):
         try:
             manifest = Manifest.from_dict(document)
         except InvalidInput as error:

@@ -38,7 +38,7 @@ from koncli.local.workloads.owners import pod_name
 from koncli.local.workloads.replicas import TEMPLATE_HASH, ReplicaSpec, read_replicas, template_hash
 from koncli.output.formats import message
 from konductor_core.check.check import check
-from konductor_core.check.documents import split_documents
+from konductor_core.check.documents import split_files
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.reader import read_pipeline
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
@@ -382,7 +382,7 @@ def read_documents(
     in `flag`, the value of `-n`, or else in `default`. A namespace that shares its locks and has no workloads does not
     count, but `flag` may choose it.
     """
-    parts = [part for source, text in read_texts(map(str, paths)) for part in split_documents(text, source)]
+    parts = split_files(read_texts(map(str, paths)))
     namespaces = Namespaces.read([part for part in parts if part.declares or _is_used(part.body)], flag, default)
     documents = Documents(stand_ins or StandIns(), namespaces)
     for part in parts:

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import tracemalloc
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -9,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from konductor_core.errors import InvalidInput
+from konductor_core.models.document_limits import ValueBudget
 from konductor_core.models.documents import dump_yaml, load_yaml
 from tests.support import needs
 
@@ -191,3 +193,39 @@ def test_yaml_beyond_the_limits_is_refused_with_its_line(text, problem):
 def test_a_thousand_jobs_may_share_a_template():
     text = "template: &t\n" + "".join(f"  name{at}: value\n" for at in range(30)) + "jobs:\n" + "- *t\n" * 1_000
     assert len(load_yaml(text, "f")[0][0]["jobs"]) == 1_000
+
+
+@pytest.mark.parametrize(
+    "text,values",
+    [
+        ("a: [1, {}, two words]", 6),
+        ('{"a": [1.5e-3, {}, "x\\"[, y", null]}\n{"b": true}', 10),
+        ("a: &a {b: [1, 2]}\nc: *a\nd: {<<: *a}", 21),
+        ('{"a": 1}\n---\nb: several words in YAML that begins like JSON', 6),
+        ("---\n---\n", 2),
+    ],
+    ids=["yaml", "json", "aliases", "json, then yaml", "empty documents"],
+)
+def test_each_key_scalar_list_and_mapping_is_taken_from_the_budget(text, values):
+    budget = ValueBudget(values)
+    load_yaml(text, "f", budget)
+    assert budget.left == 0
+    with pytest.raises(InvalidInput, match=r"^f:\d: the manifests have more than 2,000,000 values .*: give fewer"):
+        load_yaml(text, "f", ValueBudget(values - 1))
+
+
+@pytest.mark.parametrize("start", ['{"a": [', "{a: ["], ids=["json", "yaml"])
+def test_too_many_values_are_refused_before_they_take_memory(start):
+    text = start + "{}," * 100_000 + "{}]}"
+    tracemalloc.start()
+    try:
+        with pytest.raises(InvalidInput, match="values"):
+            load_yaml(text, "f", ValueBudget(20_000))
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak_bytes < 3 * len(text)
+
+
+def test_an_alias_means_the_last_anchor_of_its_name():
+    assert load_yaml("a: &x 1\nb: *x\nc: &x 2\nd: *x", "f") == [({"a": 1, "b": 1, "c": 2, "d": 2}, 1)]
