@@ -6,10 +6,10 @@ server's rules for names. A *finding* is a mistake that fails the check, and a *
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import ChainMap, defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.check.check import check_alone
 from konductor_core.check.documents import mapping_in
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.templates import PodTemplate
     from konductor_core.values.identity import ObjectRef
+    from konductor_webhook.review import Verdict
 
 __all__ = ["Reviews", "reviews_of"]
 
@@ -79,19 +80,40 @@ class Reviews:
                 self.warnings.append(CheckWarning(document, document.anchor_in(text), f"{document.id}: {text}"))
 
 
+class _Reviewer:
+    """Gives documents to the webhook's code in their order, and keeps the Gates, among which it looks for cycles."""
+
+    def __init__(self) -> None:
+        self._gates: dict[ObjectRef, list[ObjectRef]] = {}
+        """Each Gate so far, with the Gates that it waits for."""
+        self._awaited_names: set[str] = set()
+        """The names of the Gates that those wait for."""
+
+    def review(self, document: Document, defaults: Defaults, namespace: str) -> Verdict:
+        """Return the webhook's verdict on a document, which is in `namespace` unless it names one."""
+        # A Gate that no earlier one waits for closes no cycle with them, so save the walk along their chain.
+        may_close_cycle = str(mapping_in(document.body, "metadata").get("name")) in self._awaited_names
+        gates = ChainMap({}, self._gates if may_close_cycle else {})
+        verdict = review(document.body, defaults, cast("dict[ObjectRef, list[ObjectRef]]", gates), namespace)
+        for gate, targets in gates.maps[0].items():
+            self._gates[gate] = targets
+            self._awaited_names.update(target.name for target in targets)
+        return verdict
+
+
 def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     """Review documents in their order, as a webhook with the default settings would.
 
     `pipeline` is what the check has read from the same documents: their objects, workloads and namespaces.
     """
     reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
-    gates: dict[ObjectRef, list[ObjectRef]] = {}  # `review` collects the Gates here, to find cycles among them
+    reviewer = _Reviewer()
     defaults_by_namespace = _defaults(pipeline)
     namespaces = {id(document): ref.namespace for ref, document in pipeline.definitions}
     for document in documents:
         namespace = namespaces.get(id(document), "")
         defaults = defaults_by_namespace.get(namespace, Defaults(image=""))
-        _review_document(reviews, document, namespace, defaults, gates)
+        _review_document(reviews, document, reviewer.review(document, defaults, namespace), defaults)
         if is_of_other_group(document.body):
             text = f"{document.id} is for LogicIQ's Konductor: write apiVersion: {API_VERSION}"
             reviews.refusals.append(finding(document, ("apiVersion",), text))
@@ -100,12 +122,9 @@ def reviews_of(documents: Sequence[Document], pipeline: Pipeline) -> Reviews:
     return reviews
 
 
-def _review_document(
-    reviews: Reviews, document: Document, namespace: str, defaults: Defaults, gates: dict[ObjectRef, list[ObjectRef]]
-) -> None:
+def _review_document(reviews: Reviews, document: Document, verdict: Verdict, defaults: Defaults) -> None:
     """Add the refusal of one document, or else its warnings."""
     templates = list(templates_in(document.body))
-    verdict = review(document.body, defaults, gates, namespace)
     # A message's line number is looked up in the first pod template, where the annotations are.
     place = replace(document, template=templates[0].path if templates else ())
     if refusal := _refused_name(document) or verdict.refusal:

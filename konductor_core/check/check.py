@@ -150,8 +150,7 @@ def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()
     """
     pipeline = read_pipeline([Document(manifest, "", 1) for manifest in (body, *known)])
     steps = (step for workload in pipeline.workloads for step in workload.steps)
-    with_unknown_specs = dict.fromkeys(ref for step in steps for ref in step.objects)
-    pipeline.objects = with_unknown_specs | pipeline.objects
+    pipeline.assume(ref for step in steps for ref in step.objects)
     warnings = [text for *_, text in (*conflicts.competing_replicas(pipeline), *locks.standby_replicas(pipeline))]
     return [*(finding.text for finding in locks.held_forever(Search(pipeline))), *warnings]
 

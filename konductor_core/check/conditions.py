@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.findings import finding
 from konductor_core.check.latches import VERBS, awaited_objects, generated_name
-from konductor_core.conditions.evaluate import GATES_FROM, may_look, reference_of
+from konductor_core.conditions.evaluate import GATES_FROM, reference_of
 from konductor_core.conditions.exclusions import exclude_each_other
 from konductor_core.explain.live.sentences import counted
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
@@ -24,7 +24,7 @@ from konductor_core.pods.typo_warnings import kind_doubt
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator
 
     from konductor_core.check.documents import Document
     from konductor_core.check.findings import Finding, Search
@@ -78,9 +78,8 @@ def impossible(search: Search) -> Iterator[Finding]:
     """Find conditions that their object cannot meet, as its manifest defines it."""
     pipeline = search.pipeline
     needed = {ref.parent for ref in awaited_objects(pipeline)}
-    numbers = search.unhindered.numbers
     for wanted in _conditions(pipeline):
-        if why := _why_impossible(pipeline, wanted, numbers):
+        if why := _why_impossible(pipeline, wanted):
             search.explained.add(wanted.ref)
             text = f"{wanted.waiter.id} waits for {wanted.name}, but {why}"
             if wanted.waiter.kind != Kind.GATE or wanted.waiter in needed:  # a gate that no pod awaits stops nothing
@@ -142,8 +141,8 @@ def _conditions(pipeline: Pipeline) -> Iterator[_PlacedCondition]:
             )
 
 
-def _why_impossible(pipeline: Pipeline, wanted: _PlacedCondition, numbers: Mapping[ObjectRef, list[int]]) -> str:
-    """Return why a condition can never be met, with the remedy, or "". `numbers` maps names to workload indexes."""
+def _why_impossible(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
+    """Return why a condition can never be met, with the remedy, or ""."""
     ref, condition = wanted.ref, wanted.condition
     if isinstance(condition, JobSelector | StatusField):
         return ""
@@ -151,9 +150,9 @@ def _why_impossible(pipeline: Pipeline, wanted: _PlacedCondition, numbers: Mappi
         return _key_flaw(pipeline, ref) or _missing_key(pipeline, wanted) or _too_high(pipeline, wanted)
     if ref in pipeline.services and pipeline.services[ref].spec.get("type") == "ExternalName":
         return "an ExternalName never has endpoints: wait for a Job that connects to its address"
-    workloads = [pipeline.workloads[index] for index in numbers.get(ref, ()) if ref.kind != "Service"]
-    if not workloads:
+    if ref.kind == "Service" or ref not in pipeline.numbers:
         return ""
+    workloads = [pipeline.workloads[index] for index in pipeline.numbers[ref]]
     if all(workload.document.is_generated for workload in workloads):
         return generated_name(ref)
     most_pods = max(workload.pods for workload in workloads)
@@ -198,9 +197,8 @@ def _too_high(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
 def _outside_help_needed(pipeline: Pipeline, wanted: _PlacedCondition, used: set[ObjectRef]) -> str:
     """Return what a person or a program outside the manifests must do for a condition; or nothing."""
     ref, state = wanted.ref, wanted.condition.wanted
-    home, host = wanted.waiter.namespace, pipeline.namespaces.get(ref.namespace)
-    is_surely_foreign = ref.namespace != home and wanted.is_placed
-    if host and is_surely_foreign and not may_look(str(host.annotations.get(GATES_FROM)), home):
+    home = wanted.waiter.namespace
+    if wanted.is_placed and pipeline.forbids_conditions(ref.namespace, home):
         return f"namespace {ref.namespace} does not allow that: add {home} to its annotation {GATES_FROM}"
     spec = pipeline.objects.get(ref)
     if isinstance(spec, SemaphoreSpec) and not spec.permits and state != "Paused":
@@ -222,12 +220,8 @@ def _why_unjudged(pipeline: Pipeline, wanted: _PlacedCondition) -> str:
         return "only a cluster has its status"
     if not minimum:
         return ""
-    behind = pipeline.behind(ref)
-    servers = [
-        workload
-        for index, workload in enumerate(pipeline.workloads)
-        if workload.endless and (workload.ref == ref or index in behind)
-    ]
+    workloads = (pipeline.workloads[index] for index in pipeline.numbers.get(ref, ()))
+    servers = [workload for workload in workloads if workload.endless]
     if servers and sum(server.pods for server in servers) < minimum:
         return f"these manifests do not give it {minimum} pods"
     return ""

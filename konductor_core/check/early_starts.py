@@ -198,13 +198,12 @@ def barriers_between_cron_jobs(search: Search) -> Iterator[Finding]:
         CronJobBarriers.read(document.body, ref.namespace, with_commands=True) for ref, document in documents.items()
     ]
     specs = {ref: spec for ref, spec in pipeline.objects.items() if isinstance(spec, BarrierSpec)}
-    reported: set[ObjectRef] = set()
     for fault in shared_barriers(specs, cron_jobs, cron_jobs):
-        if fault.barrier not in reported:
-            reported.add(fault.barrier)
+        # Without its spec, a barrier is not judged for further waiters, each of which has a fault for each arriver.
+        if specs.pop(fault.barrier, None) is not None:
+            search.explained.add(fault.barrier)
             text = f"{fault.cause(fault.waiter.ref.namespace)}: {fault.remedy}"
             yield finding(documents[fault.waiter.ref], (fault.barrier.name,), text)
-    search.explained |= reported
 
 
 def _pod_template(cron_job: Json) -> Json:

@@ -7,12 +7,12 @@ group or Once. Workloads are identified by their index in `Pipeline.workloads`.
 from __future__ import annotations
 
 from collections import defaultdict
-from contextlib import suppress
 from dataclasses import dataclass, field
-from graphlib import CycleError, TopologicalSorter
+from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.check.dependencies import Dependencies, Node
 from konductor_core.check.reach import Assumptions, Reach
 from konductor_core.conditions.cycles import CycleSearch
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Finding", "Search", "cycle_from", "finding", "without_dead_ends"]
+__all__ = ["Finding", "Search", "cycle_from", "finding", "only_cycles"]
 
 TRIALS: Final = 100
 """The most orders of events that one check tries out. Each takes as long as the rest of the check."""
@@ -52,7 +52,7 @@ def finding(document: Document, anchors: Sequence[str], text: str, *, certain: b
     return Finding(document.source, document.line_of(*anchors), text, certain)
 
 
-@dataclass(slots=True)
+@dataclass
 class Search:
     """The state that all searches of one check share."""
 
@@ -64,7 +64,12 @@ class Search:
     """How many orders of events were asked for, including those beyond `TRIALS`."""
     _unhindered: tuple[int, Reach] | None = None
     """The cached `unhindered`, after the size that `explained` had when it was computed."""
-    _dependents: dict[int, set[int | ObjectRef]] = field(default_factory=dict)
+    _dependents: dict[int, set[Node]] = field(default_factory=dict)
+
+    @cached_property
+    def dependencies(self) -> Dependencies:
+        """What may have to wait for what."""
+        return Dependencies(self.pipeline)
 
     @property
     def unhindered(self) -> Reach:
@@ -86,16 +91,16 @@ class Search:
         self.trials += 1
         return self.reach(**assumptions) if self.trials <= TRIALS else self.unhindered
 
-    def dependents(self, index: int) -> set[int | ObjectRef]:
+    def dependents(self, index: int) -> set[Node]:
         """Return the latches and workloads that may have to wait for a workload, directly or not."""
         if index not in self._dependents:
-            self._dependents[index] = self.unhindered.affected_by([index])
+            self._dependents[index] = self.dependencies.affected_by([index])
         return self._dependents[index]
 
     def reach(self, **assumptions: Any) -> Reach:  # noqa: ANN401 - the fields of Assumptions
         """Return how far the workloads get under these `Assumptions`, if no `explained` object makes them wait."""
         opened = {*self.explained, *assumptions.pop("opened", ())}
-        return Reach(self.pipeline, Assumptions(opened=opened, **assumptions))
+        return Reach(self.pipeline, self.dependencies, Assumptions(opened=opened, **assumptions))
 
 
 def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> CycleSearch:
@@ -107,23 +112,39 @@ def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]])
     return search
 
 
-def without_dead_ends(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> dict[ObjectRef, list[ObjectRef]]:
-    """Return the part of a graph that lies between cycles or on them. The rest would only lengthen each search."""
+def only_cycles(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> dict[ObjectRef, list[ObjectRef]]:
+    """Return a graph with only those edges that lie on a cycle. The others would only lengthen each search.
+
+    Those are the edges within a strongly connected component, which Kosaraju's algorithm finds.
+    """
     backwards: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
     for source, targets in graph.items():
         for target in targets:
             backwards[target].append(source)
-    dead_ends: set[ObjectRef] = set()
-    # A topological sort yields the nodes that lead to no cycle, and backwards those to which no cycle leads.
-    for edges in (graph, backwards):
-        order = TopologicalSorter(edges)
-        with suppress(CycleError):  # it still yields all that the cycles do not block
-            order.prepare()
-        while ready := order.get_ready():
-            dead_ends.update(ready)
-            order.done(*ready)
+    components: dict[ObjectRef, ObjectRef] = {}  # each node with the first node of its component
+    for root in reversed(_in_post_order(graph)):
+        pending = [root]
+        while pending:
+            node = pending.pop()
+            if node not in components:
+                components[node] = root
+                pending += backwards[node]
     return {
-        ref: [target for target in targets if target not in dead_ends]
-        for ref, targets in graph.items()
-        if ref not in dead_ends
+        ref: [target for target in targets if components[target] == components[ref]] for ref, targets in graph.items()
     }
+
+
+def _in_post_order(graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> list[ObjectRef]:
+    """Return the nodes in the order in which a depth-first search leaves them. A long chain needs no recursion."""
+    order: list[ObjectRef] = []
+    entered: set[ObjectRef] = set()
+    pending = [(node, False) for node in graph]
+    while pending:
+        node, is_left = pending.pop()
+        if is_left:
+            order.append(node)
+        elif node not in entered:
+            entered.add(node)
+            pending.append((node, True))
+            pending += [(target, False) for target in graph.get(node, ())]
+    return order

@@ -14,6 +14,7 @@ Workloads are identified by their index in `Pipeline.workloads`.
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from konductor_core.check.commands import PROGRAM
@@ -72,11 +73,6 @@ def endless_holds(search: Search) -> Iterator[Finding]:
 def held_across_waits(search: Search) -> Iterator[Finding]:
     """Find holds whose barrier needs a workload that is no member, and that waits for what they hold."""
     pipeline = search.pipeline
-    acquirers: dict[ObjectRef, set[int]] = defaultdict(set)
-    for index, workload in enumerate(pipeline.workloads):
-        for step in workload.steps:
-            for ref in step.acquired:
-                acquirers[ref].add(index)
     for hold_end, members in members_of_holds(pipeline).items():
         best_order = search.unhindered
         spec = pipeline.objects.get(hold_end.parent)
@@ -89,17 +85,20 @@ def held_across_waits(search: Search) -> Iterator[Finding]:
         # The number of trials is limited. So make one only if the barrier can open at all, and an arrival depends on a
         # user of the locks that is no member.
         arriving = {index for index, _ in pipeline.sources.get(barrier, ())}
-        outsiders = (index for ref in held for index in acquirers[ref] if index not in members)
-        needs_outsider = any(
-            index in arriving or not arriving.isdisjoint(search.dependents(index)) for index in outsiders
-        )
+        needed = (node for node in chain(arriving, search.dependencies.affecting(arriving)) if isinstance(node, int))
+        outsiders = (pipeline.workloads[index] for index in needed if index not in members)
+        needs_outsider = any(ref in held for outsider in outsiders for step in outsider.steps for ref in step.acquired)
         if not needs_outsider or best_order.arrivals(barrier) < spec.needed:
             continue
 
         while_held = search.trial(taken=(first_member, held), partners=members.keys())
         if while_held.arrivals(barrier) < spec.needed:
             workload = pipeline.workloads[first_member]
-            stuck = (index for index, _ in pipeline.sources[barrier] if while_held.done[index] < best_order.done[index])
+            stuck = (
+                index
+                for index, _ in pipeline.sources[barrier]
+                if while_held.progress(index) < best_order.progress(index)
+            )
             stuck_workload = pipeline.workloads[next(stuck, first_member)]
             lock_names = " and ".join(workload.name_of(ref) for ref in held)
             text = (
@@ -159,13 +158,15 @@ def timeout_in_queue(search: Search) -> None:
             text = f"the timeout of {barrier.id} begins at its creation or reset, {effect}: {remedy}"
             pipeline.warn(pipeline.documents[barrier], "timeout", [text])
             continue
-        after_grant = search.unhindered.affected_by(members)
-        for workload, step_index in users[barrier]:
-            earlier = workload.steps[:step_index]
-            follows_grant = any(
-                step.until == barrier or (step.verb == "wait" and step.ref in after_grant) for step in earlier
-            )
-            if follows_grant:
+        # Only a use that follows none of the hold's own acquires needs a search of the graph.
+        uses = [
+            (workload, step_index)
+            for workload, step_index in users[barrier]
+            if all(step.until != barrier for step in workload.steps[:step_index])
+        ]
+        after_grant = search.dependencies.affected_by(members) if uses else set()
+        for workload, step_index in uses:
+            if any(step.verb == "wait" and step.awaited in after_grant for step in workload.steps[:step_index]):
                 continue
             remedy = "let it first wait for a step of the hold"
             text = f"{workload.ref.id} can start the timeout of {barrier.id} before the grant, {effect}: {remedy}"

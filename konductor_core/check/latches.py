@@ -14,10 +14,12 @@ one of the independent copies of a keyed object. An *opaque* program has unknown
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.commands import PROGRAM
-from konductor_core.check.findings import cycle_from, finding, without_dead_ends
+from konductor_core.check.dependencies import awaited_by_pods
+from konductor_core.check.findings import cycle_from, finding, only_cycles
 from konductor_core.check.reach import cap, share
 from konductor_core.conditions.evaluate import reference_of, references
 from konductor_core.explain.live.sentences import counted, named
@@ -27,7 +29,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.similar import kind_advice, similar_object
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
@@ -75,25 +77,26 @@ def refused(search: Search) -> Iterator[Finding]:
 def undefined(search: Search) -> Iterator[Finding]:
     """Find names of objects that no manifest defines."""
     pipeline = search.pipeline
-    known = pipeline.known
+    known = pipeline.known | pipeline.services.keys()
     reported_earlier = set(search.explained)
-    namespaces = {ref.namespace for ref in known}
     awaited = awaited_objects(pipeline)
-    known |= pipeline.services.keys()
     generated = {workload.ref for workload in pipeline.workloads if workload.document.is_generated}
+    namespaces_by_name = _namespaces_by_name(pipeline)
+
+    @cache  # many pods may use one missing object
+    def describe_undefined(ref: ObjectRef, home: str, *, with_guess: bool) -> str:
+        return _describe_undefined(ref, home, known if with_guess else (), generated)
 
     def describe(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
-        if is_acquired:
-            hosts = [namespace for namespace in namespaces if ref.parent._replace(namespace=namespace) in known]
-            if hosts:
-                return _describe_in_other_namespace(ref, home, hosts)
-        guessable = known if len(search.explained) <= _MAX_GUESSED_NAMES else set()
-        return _describe_undefined(ref, home, guessable, generated)
+        hosts = namespaces_by_name.get(ref.parent._replace(namespace=""))
+        if is_acquired and hosts:
+            return _describe_in_other_namespace(ref, home, hosts)
+        return describe_undefined(ref, home, with_guess=len(search.explained) <= _MAX_GUESSED_NAMES)
 
     # The names in the steps of pods.
     for workload in pipeline.workloads:
         for step, ref in _used_objects(workload):
-            if _is_missing(pipeline, ref, known, namespaces) and ref not in reported_earlier:
+            if _is_missing(pipeline, ref, known) and ref not in reported_earlier:
                 search.explained.add(ref)
                 description = describe(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
                 text = f"{workload.ref.id} {VERBS[step.verb]} {description}"
@@ -106,10 +109,18 @@ def undefined(search: Search) -> Iterator[Finding]:
     for gate, spec in gates.items():
         for ref in references(spec, gate.namespace):
             # A pod may exist without a manifest of its name, because a Job's pods get random names.
-            if _is_missing(pipeline, ref, known, namespaces) and ref.kind != "Pod":
+            if _is_missing(pipeline, ref, known) and ref.kind != "Pod":
                 search.explained |= {ref, gate}
                 text = f"{gate.id} waits for {describe(ref, gate.namespace)}"
                 yield finding(pipeline.documents[gate], ("name", ref.name), text, certain=gate in awaited)
+
+
+def _namespaces_by_name(pipeline: Pipeline) -> dict[ObjectRef, list[str]]:
+    """Map each reference without its namespace to the namespaces in which the manifests define such an object."""
+    namespaces: dict[ObjectRef, list[str]] = defaultdict(list)
+    for ref in pipeline.known:
+        namespaces[ref._replace(namespace="")].append(ref.namespace)
+    return namespaces
 
 
 def _used_objects(workload: Workload) -> Iterator[tuple[PodStep, ObjectRef]]:
@@ -126,12 +137,12 @@ def generated_name(ref: ObjectRef) -> str:
     return f"generateName gives that another name: use metadata.name{selector}"
 
 
-def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: set[ObjectRef], namespaces: set[str]) -> bool:
+def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: Collection[ObjectRef]) -> bool:
     """Return whether the manifests should define an object, but do not. They need not for a foreign namespace."""
-    return ref.parent not in known and ref.namespace in namespaces and not pipeline.why_unjudged(ref)
+    return ref.parent not in known and ref.namespace in pipeline.known_namespaces and not pipeline.why_unjudged(ref)
 
 
-def _describe_undefined(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[ObjectRef]) -> str:
+def _describe_undefined(ref: ObjectRef, home: str, known: Collection[ObjectRef], generated: set[ObjectRef]) -> str:
     """Return the end of a finding about a missing object: `mutex/x, which no manifest defines: add its manifest`.
 
     Names are given as seen from the namespace `home`. `generated` has the workloads with only a `generateName`.
@@ -156,7 +167,7 @@ def _describe_in_other_namespace(ref: ObjectRef, home: str, hosts: list[str]) ->
 
 def awaited_objects(pipeline: Pipeline) -> set[ObjectRef]:
     """Return the objects that pods wait for, directly or through gates."""
-    awaited = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "wait"}
+    awaited = awaited_by_pods(pipeline)
     pending = list(awaited)
     while pending:
         gate = pending.pop()
@@ -172,6 +183,7 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
     pipeline = search.pipeline
     awaited = awaited_objects(pipeline)
     without_waits = search.reach(opened={*pipeline.objects, *awaited})
+    wrong_keys = _WrongKeys(pipeline)
     for ref, spec in pipeline.objects.items():
         # A program with unknown steps that is given the barrier's name may arrive any number of times.
         if not isinstance(spec, BarrierSpec) or ref in search.explained or pipeline.names(ref):
@@ -189,7 +201,7 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
         brought = f"{count} can arrive: {names}" if count else "none of these manifests arrives there"
         may_get_unseen_arrivals = not count and bool(pipeline.opaque)
         certain = ref in awaited and not may_get_unseen_arrivals
-        wrong_key = _wait_for_wrong_key(pipeline, ref, certain=certain) if ref.key and not count else None
+        wrong_key = wrong_keys.finding(ref, certain=certain) if ref.key and not count else None
         if wrong_key:
             yield wrong_key
             continue
@@ -201,21 +213,32 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
         )
 
 
-def _wait_for_wrong_key(pipeline: Pipeline, ref: ObjectRef, *, certain: bool) -> Finding | None:
-    """Return a finding at the first wait for a key, if all arrivals are at other keys of its barrier. Else None.
+class _WrongKeys:
+    """Finds waits for a key of a barrier, when all arrivals are at other keys.
 
     If a pod waits for `barrier/b/eu`, and all arrive at `barrier/b/us`, the mistake is in the key, not in `expected`.
     """
-    used_keys = sorted(key.id for key, sources in pipeline.sources.items() if sources and key.parent == ref.parent)
-    if not used_keys or ref.id in used_keys:
-        return None
-    for workload in pipeline.workloads:
-        for step in workload.steps:
-            if step.verb == "wait" and step.ref == ref:
-                text = f"{workload.ref.id} waits for {workload.name_of(ref)}, and none of these manifests arrives there"
-                text += f": they arrive at {named(used_keys)}"
-                return finding(workload.document, step.anchors_for(ref), text, certain=certain)
-    return None
+
+    def __init__(self, pipeline: Pipeline) -> None:
+        self._used = {key for key, sources in pipeline.sources.items() if sources}
+        self._used_by_barrier: dict[ObjectRef, list[str]] = defaultdict(list)
+        for key in sorted(self._used, key=lambda key: key.id):
+            self._used_by_barrier[key.parent].append(key.id)
+        self._first_waits: dict[ObjectRef, tuple[Workload, PodStep]] = {}
+        for workload in pipeline.workloads:
+            for step in workload.steps:
+                if step.verb == "wait":
+                    self._first_waits.setdefault(step.ref, (workload, step))
+
+    def finding(self, ref: ObjectRef, *, certain: bool) -> Finding | None:
+        """Return a finding at the first wait for a key, if that key is wrong. Else None."""
+        used_keys = self._used_by_barrier.get(ref.parent)
+        if not used_keys or ref in self._used or ref not in self._first_waits:
+            return None
+        workload, step = self._first_waits[ref]
+        text = f"{workload.ref.id} waits for {workload.name_of(ref)}, and none of these manifests arrives there"
+        text += f": they arrive at {named(used_keys)}"
+        return finding(workload.document, step.anchors_for(ref), text, certain=certain)
 
 
 def unopened(search: Search) -> Iterator[Finding]:
@@ -237,7 +260,7 @@ def unopened(search: Search) -> Iterator[Finding]:
 def cycles(search: Search) -> Iterator[Finding]:
     """Find workloads that wait for each other or for themselves."""
     reach = search.reach()
-    graph = without_dead_ends(missing_graph(search.pipeline, reach))
+    graph = only_cycles(missing_graph(search.pipeline, reach))
     reported: set[ObjectRef] = set()
     for index, workload in enumerate(search.pipeline.workloads):
         is_stuck = reach.done[index] < workload.ready
@@ -247,7 +270,7 @@ def cycles(search: Search) -> Iterator[Finding]:
         if not cycle or reported & {*cycle}:
             continue
         reported |= {*cycle}
-        step = workload.steps[reach.done[index]]
+        step = reach.stuck_at(index)
         text = f"{workload.ref.id} waits for " + ", which waits for ".join(map(workload.name_of, cycle[1:]))
         spec = search.pipeline.objects.get(step.ref)
         if len(cycle) == 3 and isinstance(spec, BarrierSpec):  # the workload, a barrier, and the workload again
@@ -276,7 +299,7 @@ def missing_graph(pipeline: Pipeline, reach: Reach) -> dict[ObjectRef, list[Obje
     graph: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
     for index, workload in enumerate(pipeline.workloads):
         if reach.done[index] < workload.ready:
-            graph[workload.ref] += [ref for ref in workload.steps[reach.done[index]].objects if ref not in reach.opened]
+            graph[workload.ref] += [ref for ref in reach.stuck_at(index).objects if ref not in reach.opened]
             for step_index, step in enumerate(workload.steps):
                 if step.verb in {"arrive", "open"} and reach.pods(index, step_index) < workload.pods:
                     graph[step.ref].append(workload.ref)

@@ -23,7 +23,7 @@ from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import Annotation
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Hashable, Iterator, Mapping, Sequence
 
     from konductor_core.check.deployers import ApplyPhase, Deployer
     from konductor_core.check.findings import Finding, Search
@@ -40,20 +40,41 @@ def of_awaited_jobs(search: Search) -> Iterator[Finding]:
     """Warn of Jobs that do not exist at the right time. In a whole release, one that is deleted first is a finding."""
     pipeline = search.pipeline
     deployers = deployers_of(document for _, document in pipeline.definitions)
-    for wait in _job_waits(search):
+    last_phases = {operation: _last_phase(pipeline, operation) for operation in ARGO_CD.operations if deployers}
+    # Many waiters may select the same Jobs. If one of them gets no message, neither do those that are like it.
+    faultless: set[Hashable] = set()
+    for wait in list(_job_waits(search)):  # the list keeps the `id` of each `wait.jobs` unique
         waiter = wait.waiter
-        deletions = (deletion for deployer in deployers for deletion in _deleted_first(pipeline, deployer, wait))
+        likeness = id(wait.jobs), wait.needed, _traits(waiter, deployers)
+        if likeness in faultless:
+            continue
+        deletions = (deletion for deployer in deployers for deletion in _deleted_first(last_phases, deployer, wait))
         missed = next(deletions, None)
         if missed is None:
+            warnings_before = len(pipeline.warnings)
             for job in wait.jobs:
                 _warn_of_deletion(pipeline, waiter, job)
             for deployer in deployers:
                 pipeline.warn(waiter.document, Annotation.WAIT_FOR, _in_next_release(deployer, wait))
             _warn_of_reinstall(pipeline, wait)
+            if len(pipeline.warnings) == warnings_before:
+                faultless.add(likeness)
         elif pipeline.is_whole:
             yield missed
         else:
             pipeline.warn(waiter.document, Annotation.WAIT_FOR, [missed.text])
+
+
+def _traits(waiter: Workload, deployers: Sequence[Deployer]) -> Hashable:
+    """Return all about a waiter that decides whether this module has a message about the Jobs of its selector."""
+    phases = [deployer.phase(waiter.document, operation) for deployer in deployers for operation in deployer.operations]
+    return waiter.ref.kind, bool(waiter.document.spec.get("suspend")), bool(waiter.run), remembers_runs(waiter), *phases
+
+
+def _last_phase(pipeline: Pipeline, operation: str) -> ApplyPhase | None:
+    """Return the last phase of an operation of Argo CD. Within a wave, that of a hook counts as the last."""
+    phases = (ARGO_CD.phase(document, operation) for _, document in pipeline.definitions)
+    return max((phase for phase in phases if phase), key=lambda phase: (phase.rank, bool(phase.hook)), default=None)
 
 
 def _job_waits(search: Search) -> Iterator[JobWait]:
@@ -62,13 +83,18 @@ def _job_waits(search: Search) -> Iterator[JobWait]:
     yield from search.pipeline.selections.waits
     for waiter in workloads:
         for ref, condition in waiter.conditions:
-            indexes = search.unhindered.numbers.get(ref)
+            indexes = search.pipeline.numbers.get(ref)
             if indexes and is_remembered(condition) and not isinstance(condition, JobSelector):
                 yield JobWait(waiter, ref, [workloads[index] for index in indexes])
 
 
-def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Iterator[Finding]:
-    """Find each operation in which too few of the Jobs are left when the tool applies their waiter."""
+def _deleted_first(
+    last_phases: Mapping[str, ApplyPhase | None], deployer: Deployer, wait: JobWait
+) -> Iterator[Finding]:
+    """Find each operation in which too few of the Jobs are left when the tool applies their waiter.
+
+    `last_phases` has the last phase of each operation of Argo CD.
+    """
     waiter = wait.waiter
     for operation in deployer.operations:
         waiter_phase = deployer.phase(waiter.document, operation)
@@ -78,7 +104,8 @@ def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Ite
         if waiter_phase.hook and not jobs:
             # A hook is a new workload, for which no deleted Job of the installation is remembered.
             jobs = [job for job in wait.jobs if deployer.phase(job.document, deployer.install_operation)]
-        settings = [(job, _deleted_before(pipeline, deployer, operation, job, waiter_phase)) for job in jobs]
+        last_phase = last_phases.get(operation) or waiter_phase
+        settings = [(job, _deleted_before(last_phase, deployer, operation, job, waiter_phase)) for job in jobs]
         gone = [(job, setting) for job, setting in settings if setting]
         if not gone or len(jobs) - len(gone) >= wait.needed:
             continue
@@ -94,7 +121,7 @@ def _deleted_first(pipeline: Pipeline, deployer: Deployer, wait: JobWait) -> Ite
 
 
 def _deleted_before(
-    pipeline: Pipeline, deployer: Deployer, operation: str, job: Workload, waiter_phase: ApplyPhase
+    last_phase: ApplyPhase, deployer: Deployer, operation: str, job: Workload, waiter_phase: ApplyPhase
 ) -> str:
     """Return the setting that has deleted a Job by the phase of its waiter, or ""."""
     setting = _deleting_setting(job, deployer)
@@ -110,11 +137,7 @@ def _deleted_before(
         is_gone = bool(phase.hook) and (setting == _ZERO_TTL or phase.stage < waiter_phase.stage)
     else:
         # Argo CD deletes hooks when the sync ends, and does not wait for the ordinary resources of its last wave.
-        all_phases = (deployer.phase(document, operation) for _, document in pipeline.definitions)
-        phases = (other for other in all_phases if other)
-        sync_goes_on = any(
-            other.rank > waiter_phase.rank or (other.rank == waiter_phase.rank and other.hook) for other in phases
-        )
+        sync_goes_on = last_phase.rank > waiter_phase.rank or bool(last_phase.hook)
         is_gone = setting == _ZERO_TTL or not sync_goes_on
     return setting if is_gone else ""
 

@@ -20,10 +20,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.check.documents import items_in
-from konductor_core.check.findings import cycle_from, finding, without_dead_ends
+from konductor_core.check.findings import cycle_from, finding, only_cycles
 from konductor_core.check.holds import members_of_holds, orders_in_holds
 from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.live.sentences import named
@@ -34,8 +34,9 @@ from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
+    from konductor_core.check.dependencies import Node
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.steps import PodStep
@@ -53,6 +54,15 @@ __all__ = [
     "unfinished_rollouts",
     "unlimited_starts",
 ]
+
+
+class _Request(NamedTuple):
+    """An acquire of one lock by the pods of the workload at `workload_index`."""
+
+    workload_index: int
+    step_index: int
+    step: PodStep
+    permits: int
 
 
 def too_few_permits(search: Search) -> Iterator[Finding]:
@@ -94,23 +104,32 @@ def _acquires(workload: Workload) -> Iterator[tuple[int, PodStep, ObjectRef, int
 
 def held_forever(search: Search) -> Iterator[Finding]:
     """Find permits that an endless workload holds, and that others need."""
-    # For each lock, the index of each endless holder, that of its acquire, and the permits of each of its pods.
-    holders_by_lock: dict[ObjectRef, list[tuple[int, int, int]]] = defaultdict(list)
+    holders_by_lock: dict[ObjectRef, list[_Request]] = defaultdict(list)
+    requests: dict[ObjectRef, list[_Request]] = defaultdict(list)
     workloads = search.pipeline.workloads
     for index, workload in enumerate(workloads):
         for step_index, step, ref, permits in _acquires(workload):
+            requests[ref].append(_Request(index, step_index, step, permits))
             if _each_pod_keeps(workload, step_index, step, ref) and ref not in search.explained:
-                holders_by_lock[ref].append((index, step_index, permits))
+                holders_by_lock[ref].append(_Request(index, step_index, step, permits))
     for ref, holders in holders_by_lock.items():
-        needed = {index: permits for index, step_index, permits in holders if step_index < workloads[index].ready}
+        needed = {index: permits for index, step_index, _, permits in holders if step_index < workloads[index].ready}
         if findings := list(_more_holders_than_permits(search, ref, needed)):
             search.explained.add(ref)
             yield from findings
             continue
         for index, permits in needed.items():
             yield from _kept_from_new_pods(search, ref, workloads[index], permits)
-        for index, step_index, permits in holders:
-            yield from _kept_from_others(search, ref, index, step_index, permits)
+        most_asked = max(request.permits for request in requests[ref])
+        for holder in holders:
+            if most_asked > share(search.pipeline, ref) - _taken(search.pipeline, ref, holder):
+                yield from _kept_from_others(search, ref, holder, requests[ref])
+
+
+def _taken(pipeline: Pipeline, ref: ObjectRef, holder: _Request) -> int:
+    """Return how many permits of a lock all pods of an endless workload take."""
+    pods = pipeline.workloads[holder.workload_index].pods
+    return min(pods, share(pipeline, ref) // holder.permits) * holder.permits
 
 
 def _each_pod_keeps(workload: Workload, step_index: int, step: PodStep, ref: ObjectRef) -> bool:
@@ -129,9 +148,10 @@ def _more_holders_than_permits(search: Search, ref: ObjectRef, needed: Mapping[i
     limits = [(holders, capacity(pipeline, ref), "it cannot be granted to all of them")]
     if max_per_namespace := cap(pipeline, ref):
         why = f"it has {max_per_namespace} for each namespace: run fewer, or raise maxPerNamespace"
-        for namespace in {workload.ref.namespace for workload, _ in holders}:
-            group = [(workload, permits) for workload, permits in holders if workload.ref.namespace == namespace]
-            limits.append((group, share(pipeline, ref), why))
+        groups: dict[str, list[tuple[Workload, int]]] = defaultdict(list)
+        for workload, permits in holders:
+            groups[workload.ref.namespace].append((workload, permits))
+        limits += [(group, share(pipeline, ref), why) for group in groups.values()]
     for group, limit, why in limits:
         if sum(workload.needed * permits for workload, permits in group) > limit:
             workloads = [workload for workload, _ in group]
@@ -227,36 +247,34 @@ def _kept_from_new_pods(search: Search, ref: ObjectRef, workload: Workload, perm
         yield finding(workload.document, workload.anchors_for(ref), text + _scope_remedy(ref, workload), certain=False)
 
 
-def _kept_from_others(search: Search, ref: ObjectRef, index: int, step_index: int, permits: int) -> Iterator[Finding]:
-    """Find the workloads that get no permit once an endless holder has its own.
-
-    The holder is the workload at `index`, whose pods each take `permits` in the step at `step_index`.
-    """
+def _kept_from_others(
+    search: Search, ref: ObjectRef, held: _Request, requests: Sequence[_Request]
+) -> Iterator[Finding]:
+    """Find the workloads whose `requests` for a lock get no permit once an endless workload has what is `held`."""
+    index, step_index, _, permits = held
     holder = search.pipeline.workloads[index]
     total = capacity(search.pipeline, ref)
     namespace_share = share(search.pipeline, ref)
-    taken = min(holder.pods, namespace_share // permits) * permits
+    taken = _taken(search.pipeline, ref, held)
 
     def describe_holder(seen_by: Workload) -> str:
         return f"{seen_by.name_of(holder.ref)} holds {seen_by.name_of(ref)} as long as it runs"
 
     racing: list[Workload] = []  # these get their permits only if they ask before the holder's pods
-    for other, workload in enumerate(search.pipeline.workloads):
-        if other == index:
-            continue
+    for other, other_step_index, step, asked in requests:
+        workload = search.pipeline.workloads[other]
         limit = namespace_share if workload.ref.namespace == holder.ref.namespace else total
-        for other_step_index, step, lock, asked in _acquires(workload):
-            if lock != ref or asked <= limit - taken:
-                continue
-            if _stops_before(search, index, step_index, other, (other_step_index, workload.pods - 1)):
-                continue  # the holder starts only when all of these pods have had their turn
-            # If one pod of the holder leaves too little, and this workload can ask only after that pod, it never wins.
-            if asked > limit - permits and _stops_before(search, other, other_step_index, index, (step_index, 0)):
-                text = f"{describe_holder(workload)}, and {workload.ref.id} needs it after that has started"
-                text += _scope_remedy(ref, holder)
-                yield finding(workload.document, workload.anchors_for(ref), text, certain=step.is_unconditional)
-            else:
-                racing.append(workload)
+        if other == index or asked <= limit - taken:
+            continue
+        if _stops_before(search, index, step_index, other, (other_step_index, workload.pods - 1)):
+            continue  # the holder starts only when all of these pods have had their turn
+        # If one pod of the holder leaves too little, and this workload can ask only after that pod, it never wins.
+        if asked > limit - permits and _stops_before(search, other, other_step_index, index, (step_index, 0)):
+            text = f"{describe_holder(workload)}, and {workload.ref.id} needs it after that has started"
+            text += _scope_remedy(ref, holder)
+            yield finding(workload.document, workload.anchors_for(ref), text, certain=step.is_unconditional)
+        else:
+            racing.append(workload)
     if racing:
         first = racing[0]
         names = list(dict.fromkeys(first.name_of(workload.ref) for workload in racing))
@@ -271,7 +289,9 @@ def _stops_before(search: Search, index: int, step_index: int, other: int, passi
     `passing` is the index of a step of `other`, and the most pods that get past that step.
     """
     # Trials are limited, so none is spent on a first step, or on a workload that does not depend on the other.
-    may_depend = step_index > 0 and index in search.dependents(other)
+    if step_index == 0:
+        return False
+    may_depend = index in search.dependents(other)
     reach = search.trial(passing={other: passing}) if may_depend else search.unhindered
     return reach.done[index] < step_index
 
@@ -286,8 +306,8 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
             acquirers[ref][permits].add(index)
 
     @cache
-    def dependents_of_acquirers(lock: ObjectRef, asked: int) -> set[int | ObjectRef]:
-        return best_order.affected_by(acquirers[lock][asked])
+    def dependents_of_acquirers(lock: ObjectRef, asked: int) -> set[Node]:
+        return search.dependencies.affected_by(acquirers[lock][asked])
 
     def is_in_the_way(index: int, awaited: ObjectRef, lock: ObjectRef, held_permits: int) -> bool:
         """Return whether the held permits may stop another workload on which the awaited object depends."""
@@ -333,7 +353,7 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
             first_places.setdefault(ref, (workloads[index], step))
 
     # Report each cycle once.
-    graph = without_dead_ends(acquired_after)
+    graph = only_cycles(acquired_after)
     reported = set(search.explained)
     for ref, (workload, step) in first_places.items():
         cycle = cycle_from(ref, graph).cycle  # it begins and ends with `ref`

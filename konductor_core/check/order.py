@@ -15,8 +15,10 @@ The results are warnings, because the manifests do not say which tool applies th
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, cast
 
 from konductor_core.check.deployers import HELM, deployers_of
 from konductor_core.check.latches import VERBS, missing_graph
@@ -24,7 +26,7 @@ from konductor_core.check.warnings import CheckWarning
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Container, Iterator, Mapping, Sequence
 
     from konductor_core.check.deployers import ApplyPhase, Deployer
     from konductor_core.check.findings import Search
@@ -33,6 +35,26 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["created_too_late"]
+
+
+@dataclass(frozen=True, slots=True)
+class _Absent:
+    """The resources that are absent in one phase. Within one operation, equal values have the same resources.
+
+    No set is built, because each hook of Helm is a phase of its own, in which all later hooks are absent.
+    """
+
+    missing: frozenset[ObjectRef]
+    """Those that the operation never creates, or has deleted."""
+    later_count: int
+    """How many of the operation's last resources are absent."""
+    skips_earlier_hooks: bool
+    """True if these differ from the last resources for a waiter that cannot count on hooks of earlier operations."""
+    places: Mapping[ObjectRef, int] = field(compare=False)
+    """The place of each resource that the operation creates anew, counted from the last one, which has 0."""
+
+    def __contains__(self, ref: object) -> bool:
+        return ref in self.missing or self.places.get(cast("ObjectRef", ref), self.later_count) < self.later_count
 
 
 def created_too_late(search: Search) -> None:
@@ -51,14 +73,13 @@ def _stuck(search: Search, deployer: Deployer, operation: str) -> Iterator[tuple
     pipeline = search.pipeline
     phases = _phases(pipeline, deployer, operation)
     for absent, waiters in _waiters_by_absent(pipeline, deployer, operation).items():
-        # `done[index]` is the number of steps that a workload can do, and so the index of the step at which it stops.
-        # `unhindered` has those numbers for the case that nothing is absent.
+        # `unhindered` says how far the workloads get if nothing is absent.
         reach = search.trial(absent=absent)
-        stuck = [index for index in waiters if reach.done[index] < search.unhindered.done[index]]
+        stuck = [index for index in waiters if reach.progress(index) < search.unhindered.progress(index)]
         needs = missing_graph(pipeline, reach) if stuck else {}
         for index in stuck:
             waiter = pipeline.workloads[index]
-            step = waiter.steps[reach.done[index]]
+            step = reach.stuck_at(index)
             named_and_late = _first_absent([*step.objects], needs, absent)
             if not named_and_late:  # the step leads to no absent resource that a warning could name
                 continue
@@ -84,7 +105,7 @@ def _phases(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[Obje
     return phases
 
 
-def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[frozenset[ObjectRef], list[int]]:
+def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -> dict[_Absent, list[int]]:
     """Group the workloads of an operation by the resources that are absent while the tool waits for them."""
     phases = _phases(pipeline, deployer, operation)
     earlier_phases: dict[ObjectRef, ApplyPhase] = {}
@@ -92,15 +113,29 @@ def _waiters_by_absent(pipeline: Pipeline, deployer: Deployer, operation: str) -
         earlier_phases |= _phases(pipeline, deployer, earlier_operation)
     steps = (step for workload in pipeline.workloads for step in workload.steps)
     created_by_commands = {step.ref for step in steps if step.verb == "define"}
-    never_created = {ref for ref, _ in pipeline.definitions} - phases.keys() - earlier_phases.keys()
+    defined = {ref for ref, _ in pipeline.definitions} - created_by_commands
+    never_created = frozenset(defined - phases.keys() - earlier_phases.keys())
+    after_deletion = never_created | (_deleted(pipeline, deployer) - phases.keys() - created_by_commands)
 
-    waiters_by_absent: dict[frozenset[ObjectRef], list[int]] = defaultdict(list)
+    # What the operation creates anew, in its order: for a waiter that relies on an installed release, and for another.
+    in_order = sorted(phases.keys() - created_by_commands, key=lambda ref: phases[ref].rank)
+    created: dict[bool, list[ObjectRef]] = {}
+    for relies_on_release in (False, True):
+        existing = _existing_already(earlier_phases, relies_on_release=relies_on_release)
+        created[relies_on_release] = [ref for ref in in_order if ref not in existing]
+    places = {relies: {ref: place for place, ref in enumerate(reversed(refs))} for relies, refs in created.items()}
+    common_count = sum(places[False][ref] == place for ref, place in places[True].items())
+
+    waiters_by_absent: dict[_Absent, list[int]] = defaultdict(list)
     for (phase, relies_on_release), waiters in _waiters_by_phase(pipeline, deployer, operation).items():
-        later = {ref for ref, other in phases.items() if phase.blocks and other.rank > phase.rank}
-        later -= _existing_already(earlier_phases, relies_on_release=relies_on_release)
-        deleted = _deleted(pipeline, deployer) - phases.keys() if phase.follows_deletion else set()
-        if absent := (never_created | later | deleted) - created_by_commands:
-            waiters_by_absent[frozenset(absent)] += waiters
+        refs = created[relies_on_release]
+        later_count = len(refs) - bisect_right(refs, phase.rank, key=lambda ref: phases[ref].rank)
+        if not phase.blocks:
+            later_count = 0
+        missing = after_deletion if phase.follows_deletion else never_created
+        if missing or later_count:
+            skips_earlier_hooks = relies_on_release and later_count > common_count
+            waiters_by_absent[_Absent(missing, later_count, skips_earlier_hooks, places[relies_on_release])] += waiters
     return waiters_by_absent
 
 
@@ -141,7 +176,7 @@ def _deleted(pipeline: Pipeline, deployer: Deployer) -> set[ObjectRef]:
 
 
 def _first_absent(
-    named: Sequence[ObjectRef], needs: Mapping[ObjectRef, Sequence[ObjectRef]], absent: frozenset[ObjectRef]
+    named: Sequence[ObjectRef], needs: Mapping[ObjectRef, Sequence[ObjectRef]], absent: Container[ObjectRef]
 ) -> tuple[ObjectRef, ObjectRef] | None:
     """Return one of the `named` objects, and the nearest absent resource that it needs, which may be itself.
 

@@ -10,17 +10,20 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
+from konductor_core.check.label_index import LabelIndex
 from konductor_core.check.selectors import Selections
 from konductor_core.check.warnings import CheckWarning
+from konductor_core.conditions.evaluate import GATES_FROM, may_look
 from konductor_core.models.gate import STATES
 from konductor_core.values.names import NAME_MAX
 from konductor_core.values.references import Typo
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from konductor_core.check.documents import Document
     from konductor_core.check.workloads import Workload
@@ -31,9 +34,12 @@ if TYPE_CHECKING:
 __all__ = ["Pipeline"]
 
 
-@dataclass(slots=True)
+@dataclass
 class Pipeline:
-    """All workloads and objects of the manifests."""
+    """All workloads and objects of the manifests.
+
+    The properties are computed at their first use, so use them only when all documents have been added.
+    """
 
     workloads: list[Workload] = field(default_factory=list)
     """The checks identify a workload by its index in this list."""
@@ -52,8 +58,6 @@ class Pipeline:
     """The namespaces with custom resources, whose operators may create what no manifest has."""
     unjudged: dict[ObjectRef, str] = field(default_factory=dict)
     """Objects of `wait-for` that may exist although no manifest has their names, each with the reason."""
-    selections: Selections = field(default_factory=lambda: Selections(()))
-    """What the label selectors of `wait-for` select."""
     has_unread_conditions: bool = False
     """True if a template with `wait-for` has a variable whose value only its pods have."""
     documents: dict[ObjectRef, Document] = field(default_factory=dict)
@@ -67,15 +71,33 @@ class Pipeline:
     is_whole: bool = False
     """True if the manifests are a whole release (`--strict`), so that no Job comes from elsewhere."""
 
+    @cached_property
+    def selections(self) -> Selections:
+        """What the label selectors of `wait-for` select."""
+        return Selections(self.workloads, self.unjudged, self.forbids_conditions)
+
+    @cached_property
+    def numbers(self) -> Mapping[ObjectRef, list[int]]:
+        """The indexes of the workloads that the name of a workload or a Service stands for."""
+        numbers: dict[ObjectRef, list[int]] = {}
+        by_labels: LabelIndex[int] = LabelIndex()
+        for index, workload in enumerate(self.workloads):
+            numbers.setdefault(workload.ref, []).append(index)
+            by_labels.add(index, workload.ref.namespace, workload.labels)
+        for ref, service in self.services.items():
+            selector = service.spec["selector"]
+            candidates = by_labels.candidates(ref.namespace, selector) if selector else ()
+            numbers[ref] = [index for index in candidates if service.selects(self.workloads[index].labels)]
+        return numbers
+
     def behind(self, service: ObjectRef) -> list[int]:
         """Return the indexes of the workloads whose pods a Service selects. Return none for anything but a Service."""
-        if service not in self.services:
-            return []
-        return [
-            index
-            for index, workload in enumerate(self.workloads)
-            if workload.ref.namespace == service.namespace and self.services[service].selects(workload.labels)
-        ]
+        return self.numbers[service] if service in self.services else []
+
+    def forbids_conditions(self, namespace: str, home: str) -> bool:
+        """Return whether the manifest of a namespace keeps the conditions of the namespace `home` from its objects."""
+        host = self.namespaces.get(namespace)
+        return host is not None and namespace != home and not may_look(str(host.annotations.get(GATES_FROM)), home)
 
     def why_unjudged(self, ref: ObjectRef) -> str:
         """Return why the manifests do not tell whether a condition on this object can be met, or nothing."""
@@ -88,14 +110,25 @@ class Pipeline:
         if ref.kind in {"Service", "StatefulSet", "DaemonSet"} and ref not in self.known:
             if ref.namespace in self.operated:
                 return "no manifest defines it, but an operator may"
-            if all(other.namespace != ref.namespace for other in self.known):
+            if ref.namespace not in self.known_namespaces:
                 return "these manifests have nothing of its namespace"
         return self.unjudged.get(ref, "")
 
-    @property
-    def known(self) -> set[ObjectRef]:
+    @cached_property
+    def known(self) -> frozenset[ObjectRef]:
         """The objects and workloads that the manifests define."""
-        return {*self.objects, *(workload.ref for workload in self.workloads)} - self.unseen
+        return frozenset({*self.objects, *(workload.ref for workload in self.workloads)} - self.unseen)
+
+    @cached_property
+    def known_namespaces(self) -> frozenset[str]:
+        """The namespaces of the `known` objects and workloads."""
+        return frozenset(ref.namespace for ref in self.known)
+
+    def assume(self, refs: Iterable[ObjectRef]) -> None:
+        """Take these objects as defined, with any spec if the manifests have none."""
+        self.objects = dict.fromkeys(refs) | self.objects
+        self.known = frozenset(self.known | self.objects.keys() - self.unseen)
+        self.known_namespaces = frozenset(ref.namespace for ref in self.known)
 
     def names(self, ref: ObjectRef) -> bool:
         """Return whether an opaque program is given the object's name, and so may do anything with the object."""

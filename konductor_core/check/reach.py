@@ -18,9 +18,10 @@ Jobs would stay at zero steps.
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.check.steps import SelectedJobs
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.gate import STATES
@@ -29,8 +30,9 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
+    from collections.abc import Collection, Container, Iterator, Mapping
 
+    from konductor_core.check.dependencies import Dependencies, Node
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.check.steps import PodStep
     from konductor_core.models import Condition
@@ -58,7 +60,7 @@ class Assumptions:
     """Workloads that share the `taken` permits, because their `hold-until` names the same barrier."""
     certain: bool = False
     """If true, only what is sure to happen counts, as in the worst order of events. Else all that may happen counts."""
-    absent: Collection[ObjectRef] = ()
+    absent: Container[ObjectRef] = ()
     """Objects, Services and workloads that have not been created."""
 
 
@@ -97,26 +99,19 @@ def share(pipeline: Pipeline, ref: ObjectRef) -> int:
 class Reach:
     """The number of steps that each workload can do, and the latches that can open. The constructor computes both."""
 
-    def __init__(self, pipeline: Pipeline, assumptions: Assumptions | None = None) -> None:
+    def __init__(self, pipeline: Pipeline, dependencies: Dependencies, assumptions: Assumptions) -> None:
         self.pipeline = pipeline
-        self.assumptions = assumptions or Assumptions()
+        self.assumptions = assumptions
         self.done = [0] * len(pipeline.workloads)
         """For each workload, how many steps it can do. That is also the index of the step at which it is stuck."""
-        self.opened = set(self.assumptions.opened)
-        self.numbers: dict[ObjectRef, list[int]] = defaultdict(list)
-        """The indexes of the workloads that the name of a workload or a Service stands for."""
-        self._awaited_without_opening = {
-            ref for workload in pipeline.workloads for ref, _ in workload.conditions if ref.kind != Kind.GATE
-        }
-        """Objects that can meet a condition of `wait-for` without opening, such as Jobs."""
-        self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
-        """For each workload or object, the latches and workloads to look at again when it makes progress."""
-        for index, workload in enumerate(pipeline.workloads):
-            self.numbers[workload.ref].append(index)
-        for service in pipeline.services:
-            self.numbers[service] = pipeline.behind(service)
+        self.opened = set(assumptions.opened)
+        self._dependencies = dependencies
+        self._met_jobs: dict[SelectedJobs, int] = {}
+        """For the Jobs of a selector, how many from the first on are known to meet its condition."""
+        self._counts: dict[Node, int] = {}
+        """The arrivals of barriers and the endpoints of Services. `_advance` drops the counts that may have changed."""
         self._absent_workloads = {
-            index for index, workload in enumerate(pipeline.workloads) if workload.ref in self.assumptions.absent
+            index for index, workload in enumerate(pipeline.workloads) if workload.ref in assumptions.absent
         }
         self._advance()
 
@@ -125,68 +120,58 @@ class Reach:
 
         Latches with few causes come first, so that one with a thousand is not counted again after each of them.
         """
-        # Build the graph. Its nodes are the indexes of workloads, and objects.
-        causes = self._causes()
-        affected = self._affected
-        for latch, its_causes in causes.items():
-            for cause in its_causes:
-                affected[cause].append(latch)
-        for index, workload in enumerate(self.pipeline.workloads):
-            for ref in {ref for step in workload.steps for ref in step.objects}:
-                affected[ref].append(index)
-
-        # The nodes to look at, as an ordered set for each rank. Workloads have rank 0, and so come before all latches.
-        due: dict[int, dict[int | ObjectRef, None]] = defaultdict(dict)
+        causes, affected = self._dependencies.causes, self._dependencies.affected
+        # The nodes to look at, as an ordered set for each rank. All but latches have rank 0, and so come first.
+        due: dict[int, dict[Node, None]] = defaultdict(dict)
         due[0] = dict.fromkeys(range(len(self.done)))
         for latch, its_causes in causes.items():
             due[len(its_causes) + 1][latch] = None
         while due:
+            dependents: list[Node] = []
             for node in due.pop(min(due)):
-                if not self._make_progress(node):
-                    continue
-                for dependent in affected[node]:
-                    rank = 0 if isinstance(dependent, int) else len(causes[dependent]) + 1
-                    due[rank][dependent] = None
+                if self._make_progress(node):
+                    dependents += affected.get(node, ())
+            for dependent in dependents:
+                self._counts.pop(dependent, None)
+                rank = len(causes[dependent]) + 1 if isinstance(dependent, ObjectRef) else 0
+                due[rank][dependent] = None
 
-    def affected_by(self, workloads: Iterable[int]) -> set[int | ObjectRef]:
-        """Return the awaited latches that depend on these workloads, the workloads that name those, and so on."""
-        affected: set[int | ObjectRef] = set()
-        pending: list[int | ObjectRef] = [*workloads]
-        while pending:
-            new_nodes = {*self._affected.get(pending.pop(), ())} - affected
-            affected |= new_nodes
-            pending += new_nodes
-        return affected
-
-    def _make_progress(self, node: int | ObjectRef) -> bool:
+    def _make_progress(self, node: Node) -> bool:
         """Let a workload do its next steps, or open a latch. Return whether that may help what waits for it."""
-        if not isinstance(node, int):
+        if isinstance(node, SelectedJobs):
+            return self._count_met(node) == len(node.refs)
+        if isinstance(node, ObjectRef):
             opens_now = node not in self.opened and self._can_open(node)
             if opens_now:
                 self.opened.add(node)
-            return opens_now or node in self._awaited_without_opening
+            return opens_now or node in self._dependencies.met_without_opening
         steps = self.pipeline.workloads[node].steps
         done_before = self.done[node]
         while self.done[node] < len(steps) and self._can_do(node, steps[self.done[node]]):
             self.done[node] += 1
         return self.done[node] > done_before
 
-    def _causes(self) -> dict[ObjectRef, set[int | ObjectRef]]:
-        """Map each awaited object to its *causes*: the workloads and objects that decide whether it opens."""
-        pipeline = self.pipeline
-        refs_by_gate = {
-            ref: [reference_of(condition, ref.namespace) for condition in spec.conditions]
-            for ref, spec in pipeline.objects.items()
-            if isinstance(spec, GateSpec)
-        }
-        awaited = {step.ref for workload in pipeline.workloads for step in workload.steps if step.verb == "wait"}
-        causes: dict[ObjectRef, set[int | ObjectRef]] = {}
-        for latch in awaited.union(*refs_by_gate.values()):
-            in_conditions = refs_by_gate.get(latch, [])
-            arriving = {index for ref in (latch, *in_conditions) for index, _ in pipeline.sources.get(ref, ())}
-            named_workloads = {index for ref in (latch, *in_conditions) for index in self.numbers.get(ref, ())}
-            causes[latch] = {*in_conditions, *arriving, *named_workloads}
-        return causes
+    def _count_met(self, selected: SelectedJobs) -> int:
+        """Return how many Jobs of a selector meet its condition, before the first that does not."""
+        count = self._met_jobs.get(selected, 0)
+        while count < len(selected.refs) and self._can_pass(selected.condition, selected.refs[count]):
+            count += 1
+        self._met_jobs[selected] = count
+        return count
+
+    def progress(self, index: int) -> tuple[int, int]:
+        """Return how many steps a workload can do, and how many Jobs of a selector it gets past in the next step."""
+        steps, done = self.pipeline.workloads[index].steps, self.done[index]
+        selected = steps[done].selected if done < len(steps) else None
+        if selected is None or self._is_stopped(index):
+            return done, 0
+        return done, self._count_met(selected)
+
+    def stuck_at(self, index: int) -> PodStep:
+        """Return the step at which a workload is stuck. A wait for several Jobs is narrowed to the first unmet one."""
+        done, met_jobs = self.progress(index)
+        step = self.pipeline.workloads[index].steps[done]
+        return replace(step, objects={step.selected.refs[met_jobs]: 0}, selected=None) if step.selected else step
 
     def is_up(self, index: int) -> bool:
         """Return whether a workload can complete or, if its pods never end, can have all the pods that it needs."""
@@ -201,18 +186,15 @@ class Reach:
 
     def _can_do(self, index: int, step: PodStep) -> bool:
         """Return whether a workload gets past `step`, which is its next one."""
-        is_stopped_here = self.assumptions.passing.get(index) == (self.done[index], 0)
-        if is_stopped_here or index in self._absent_workloads:
+        if self._is_stopped(index):
             return False
         # Nothing is sure about a wait or an acquire that a script may make, or about a lease that pods share.
         if self.assumptions.certain and step.blocks and (not step.is_unconditional or step.shared):
             return False
         if not step.is_unconditional:  # the script may skip it
             return True
-        if step.condition:
-            return step.ref in self.assumptions.opened or self._is_met(step.condition, step.ref)
         if step.verb == "wait":
-            return step.ref in self.opened
+            return self._can_end_wait(step)
         # Without `on`, the pod arrives by itself, rather than the controller at the pod's end. If the object is
         # missing, the pod waits for it, and then fails.
         if step.verb == "arrive" and not step.on:
@@ -223,6 +205,19 @@ class Reach:
                 for ref, permits in step.objects.items()
             )
         return True
+
+    def _is_stopped(self, index: int) -> bool:
+        """Return whether the assumptions keep a workload from its next step."""
+        return self.assumptions.passing.get(index) == (self.done[index], 0) or index in self._absent_workloads
+
+    def _can_end_wait(self, step: PodStep) -> bool:
+        if step.selected:
+            return self._count_met(step.selected) == len(step.selected.refs)
+        return self._can_pass(step.condition, step.ref) if step.condition else step.ref in self.opened
+
+    def _can_pass(self, condition: Condition, ref: ObjectRef) -> bool:
+        """Return whether a pod gets past a condition of `wait-for` on the object `ref`."""
+        return ref in self.assumptions.opened or self._is_met(condition, ref)
 
     def _exists(self, ref: ObjectRef) -> bool:
         return ref in self.pipeline.objects and not self._is_absent(ref)
@@ -283,6 +278,11 @@ class Reach:
 
     def arrivals(self, barrier: ObjectRef) -> int:
         """Return how many distinct arrivals a barrier can get."""
+        if barrier not in self._counts:
+            self._counts[barrier] = self._count_arrivals(barrier)
+        return self._counts[barrier]
+
+    def _count_arrivals(self, barrier: ObjectRef) -> int:
         # A pod with the default arrival ID counts once, however often it arrives. A given ID counts once for all pods.
         pods_by_workload: dict[int, int] = {}
         given_ids: set[str] = set()
@@ -350,7 +350,7 @@ class Reach:
             return False
         is_start_or_end = condition.wanted in _START_AND_END_STATES.get(condition.type, ())
         if is_start_or_end and not self.pipeline.why_unjudged(ref):
-            return any(self._can_reach_state(index, condition.wanted) for index in self.numbers.get(ref, ()))
+            return any(self._can_reach_state(index, condition.wanted) for index in self.pipeline.numbers.get(ref, ()))
         # Apart from those states, only a kind's default state is computed, which is the first in `STATES`.
         # Any other may come about, and so may a condition that the manifests do not decide.
         if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
@@ -359,7 +359,7 @@ class Reach:
             return ref in self.pipeline.objects and self.arrivals(ref) >= condition.value
         if ref.kind in {Kind.BARRIER, *_OPENED_BY_CALLS}:
             return ref in self.opened
-        if ref.kind in set(Kind):  # a lock, whose state depends on the order of events
+        if ref.kind in Kind:  # a lock, whose state depends on the order of events
             return ref in self.pipeline.objects and not self.assumptions.certain
         return self._has_ready_pods(condition, ref)
 
@@ -371,13 +371,16 @@ class Reach:
         if state in {FINISHED, "Failed"} and workload.deadline_ms is not None:
             return True
         # The conditions of `wait-for` are the first steps, so this tells whether the pod gets past all of them.
-        return self.done[index] >= len(workload.conditions)
+        done = self.done[index]
+        return done == len(workload.steps) or workload.steps[done].condition is None
 
     def _has_ready_pods(self, condition: Condition, ref: ObjectRef) -> bool:
         """Return whether a workload or Service can have as many ready or succeeded pods as a condition asks for."""
-        indexes = self.numbers.get(ref, ())
+        indexes = self.pipeline.numbers.get(ref, ())
         if ref.kind == "Service":
-            return sum(map(self._ready_endpoints, indexes)) >= (condition.value or 1)
+            if ref not in self._counts:
+                self._counts[ref] = sum(map(self._ready_endpoints, indexes))
+            return self._counts[ref] >= (condition.value or 1)
         if condition.value is not None:
             return any(
                 self.pods(index, self.pipeline.workloads[index].ready - 1) >= condition.value for index in indexes

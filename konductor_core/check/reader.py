@@ -15,7 +15,6 @@ from konductor_core.check.commands import PROGRAM, steps_of, unseen
 from konductor_core.check.documents import Document, Json, annotations_of, items_in, list_in, mapping_in, whole_in
 from konductor_core.check.lock_scope import default_acquire_for
 from konductor_core.check.pipeline import Pipeline
-from konductor_core.check.selectors import Selections
 from konductor_core.check.steps import PodStep, planned, release
 from konductor_core.check.templates import REPLICATED, PodTemplate, job_labels, pod_counts, templates_in
 from konductor_core.check.workloads import Workload
@@ -33,7 +32,7 @@ from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeObject, KubePod
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
 __all__ = ["home_of", "hosts_of", "read_pipeline"]
 
@@ -78,8 +77,7 @@ def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pip
         )
         for workload in pipeline.workloads
     ]
-    pipeline.selections = Selections(pipeline.workloads)
-    pipeline.workloads = [pipeline.selections.with_named_jobs(workload) for workload in pipeline.workloads]
+    pipeline.workloads = [pipeline.selections.with_selected_jobs(workload) for workload in pipeline.workloads]
 
     # Note the steps that open objects, and the objects that commands create.
     for index, workload in enumerate(pipeline.workloads):
@@ -90,7 +88,7 @@ def read_pipeline(documents: Iterable[Document], home: str | None = None) -> Pip
                 pipeline.objects.setdefault(step.ref, None)
 
     # An object in a namespace of which the manifests have nothing is assumed to exist, with any spec.
-    seen_namespaces = {ref.namespace for ref in pipeline.known}
+    seen_namespaces = pipeline.known_namespaces
     uses = (step for workload in pipeline.workloads for step in workload.steps if step.verb in {"acquire", "arrive"})
     pipeline.unseen = {ref for step in uses for ref in step.objects if ref.namespace not in seen_namespaces}
     pipeline.objects |= dict.fromkeys(pipeline.unseen)
@@ -102,10 +100,11 @@ def _note_unjudged(pipeline: Pipeline) -> None:
     """Note the objects of `wait-for` that may exist in a cluster, although no manifest defines them."""
     known = pipeline.known | pipeline.services.keys()
     namespaces = {ref.namespace for ref in known}
+    job_owners = {(ref.namespace, ref.name) for ref in known if ref.kind in {"CronJob", "JobSet"}}
     for ref in {ref for workload in pipeline.workloads for ref, _ in workload.conditions} - known:
         if ref.namespace not in namespaces:
             pipeline.unjudged[ref] = "these manifests have nothing of its namespace"
-        elif ref.kind == "Pod" or any(_may_create(workload.ref, ref) for workload in pipeline.workloads):
+        elif ref.kind == "Pod" or _may_be_created(ref, job_owners):
             pipeline.unjudged[ref] = "no manifest defines it, but a workload may create it"
 
 
@@ -258,8 +257,12 @@ def _commands(
     return steps
 
 
-def _may_create(owner: ObjectRef, job: ObjectRef) -> bool:
-    """Return whether `job` is named like a Job of a CronJob or JobSet: `nightly-29953290`, `train-workers-0`."""
-    if owner.kind not in {"CronJob", "JobSet"} or (job.kind, job.namespace) != ("Job", owner.namespace):
+def _may_be_created(job: ObjectRef, owners: Collection[tuple[str, str]]) -> bool:
+    """Return whether `job` is named like a Job of a CronJob or JobSet: `nightly-29953290`, `train-workers-0`.
+
+    `owners` has the namespace and the name of each CronJob and JobSet.
+    """
+    if job.kind != "Job" or not job.name[-1].isdigit():
         return False
-    return job.name.startswith(f"{owner.name}-") and job.name[-1].isdigit()
+    prefixes = (job.name[:position] for position, character in enumerate(job.name) if character == "-")
+    return any((job.namespace, prefix) in owners for prefix in prefixes)

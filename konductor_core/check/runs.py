@@ -12,6 +12,7 @@ has arrived in Monday's.
 from __future__ import annotations
 
 from contextlib import suppress
+from datetime import UTC
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -24,10 +25,11 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
     from datetime import datetime
 
     from konductor_core.check.findings import Search
+    from konductor_core.check.selectors import Selection
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -37,6 +39,8 @@ _COMPARED_STARTS: Final = 14
 """How many starts of the waiting CronJob are compared with those of the arriving one."""
 _MAX_EARLIER_STARTS: Final = 100
 """How many earlier starts of the arriving CronJob are searched for the same run."""
+_INVALID_SCHEDULE: Final = (InvalidInput, ValueError, LookupError, OverflowError)
+"""What a schedule raises that a cluster refuses."""
 
 
 def _waiters_by_object(search: Search) -> dict[ObjectRef, list[Workload]]:
@@ -108,15 +112,47 @@ def opens_early(search: Search) -> None:
 
 def different_runs(search: Search) -> None:
     """Warn of CronJobs whose schedules put the one that waits in another run than the one that arrives."""
-    for ref, waiters in _waiters_by_object(search).items():
+    for ref, all_waiters in _waiters_by_object(search).items():
+        waiters = _distinct_cron_jobs(all_waiters)
         arriving = _distinct_cron_jobs(_arriving(search, ref)) if ref.key else []
-        for waiter in _distinct_cron_jobs(waiters):
-            others = [cron_job for cron_job in arriving if cron_job.run == waiter.run == ref.key]
-            selected = search.pipeline.selections.cron_jobs.get((waiter.ref, ref), [])
-            for other in (*others, *_distinct_cron_jobs(selected)):
-                with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # a cluster refuses the schedule
+        late_arriving = _perhaps_late([cron_job for cron_job in arriving if cron_job.run == ref.key], waiters)
+        late_selected: dict[Selection, list[Workload]] = {}
+        for waiter in waiters:
+            others = late_arriving if waiter.run == ref.key else []
+            if selection := search.pipeline.selections.cron_jobs.get((waiter.ref, ref)):
+                if selection not in late_selected:
+                    late_selected[selection] = _perhaps_late(_distinct_cron_jobs(selection.cron_jobs), waiters)
+                others = [*others, *late_selected[selection]]
+            for other in others:
+                with suppress(*_INVALID_SCHEDULE):
                     texts = islice(_mismatches(waiter, other, ref.parent), 1)
                     search.pipeline.warn(waiter.document, "schedule", texts)
+
+
+def _perhaps_late(cron_jobs: list[Workload], waiters: Sequence[Workload]) -> list[Workload]:
+    """Return the CronJobs without those that start before all waiters in each run, to save comparing each pair."""
+    if len(cron_jobs) < 2 or len(waiters) < 2:
+        return cron_jobs
+    spans: dict[str, tuple[datetime, datetime]] = {}  # the first and the last start of a waiter in each run
+    for waiter in waiters:
+        with suppress(*_INVALID_SCHEDULE):
+            for local_start, run in islice(_starts_with_runs(waiter, FIRST_DAY, step=1), _COMPARED_STARTS):
+                start = local_start.astimezone(UTC)
+                first, last = spans.get(run, (start, start))
+                spans[run] = min(first, start), max(last, start)
+    return [
+        cron_job
+        for cron_job in cron_jobs
+        if not all(_starts_before(cron_job, run, first, last) for run, (first, last) in spans.items())
+    ]
+
+
+def _starts_before(cron_job: Workload, run: str, first: datetime, last: datetime) -> bool:
+    """Return whether a CronJob has a start in a run that is in time for all waiters from `first` to `last`."""
+    with suppress(*_INVALID_SCHEDULE):
+        earlier = islice(_starts_with_runs(cron_job, last, step=-1), _MAX_EARLIER_STARTS)
+        return any(start <= first and earlier_run == run for start, earlier_run in earlier)
+    return False
 
 
 def _distinct_cron_jobs(workloads: list[Workload]) -> list[Workload]:

@@ -23,7 +23,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Pipeline
@@ -41,6 +41,8 @@ class _Rival(NamedTuple):
     """The Service or workload in its `wait-for` that leads to the app."""
     permits: int
     """The permits that each of its pods takes."""
+    pods: int
+    """How many of its pods can ask for the lock at the same time."""
 
 
 def locks_of_awaited_apps(search: Search) -> Iterator[Finding]:
@@ -50,7 +52,7 @@ def locks_of_awaited_apps(search: Search) -> Iterator[Finding]:
         app = pipeline.workloads[app_number]
         if not _can_lock_out(pipeline, rivals, app, lock):
             continue
-        for waiter, awaited, _ in rivals:
+        for waiter, awaited, *_ in rivals:
             text = (
                 f"{waiter.ref.id} holds {waiter.name_of(lock)} until it is ready, and waits for "
                 f"{waiter.name_of(awaited)}, but the pods of {waiter.name_of(app.ref)} need that lock to start, so "
@@ -65,19 +67,49 @@ def locks_of_awaited_apps(search: Search) -> Iterator[Finding]:
 def _rivals_by_app_and_lock(search: Search) -> dict[tuple[int, ObjectRef], list[_Rival]]:
     """Return the rivals of each app, by the number of the app's workload and by the lock."""
     workloads = search.pipeline.workloads
+    starters = _starters(search.pipeline)
+    scarce_locks = _scarce_locks(search.pipeline, starters) - search.explained
     rivals = defaultdict(list)
-    for number, waiter in enumerate(workloads):
-        if not waiter.requested.releases_when_ready or not waiter.at_once:
+    for number, requests in starters.items():
+        if all(lock not in scarce_locks for lock, _ in requests):
             continue
-        for app_number, awaited in _awaited_apps(search, waiter).items():
+        for app_number, awaited in _awaited_apps(search, workloads[number]).items():
             if app_number == number:  # `latches.cycles` reports that
                 continue
             app_permits = _permits_to_start(workloads[app_number])
-            for acquire in waiter.requested.acquires:
-                lock = acquire.ref(waiter.ref.namespace)
-                if lock in app_permits and lock not in search.explained:
-                    rivals[app_number, lock].append(_Rival(waiter, awaited, acquire.permits))
+            for lock, starter in requests:
+                if lock in app_permits and lock in scarce_locks:
+                    rivals[app_number, lock].append(starter._replace(awaited=awaited))
     return rivals
+
+
+def _starters(pipeline: Pipeline) -> dict[int, list[tuple[ObjectRef, _Rival]]]:
+    """Return the number of each workload that starts in turn, with each of its locks and itself as a rival for it."""
+    most_replicas = _autoscaled_replicas(pipeline)
+    starters = {}
+    for number, workload in enumerate(pipeline.workloads):
+        if workload.requested.releases_when_ready and workload.at_once:
+            pods = _starting_pods(workload, most_replicas)
+            starters[number] = [
+                (acquire.ref(workload.ref.namespace), _Rival(workload, workload.ref, acquire.permits, pods))
+                for acquire in workload.requested.acquires
+            ]
+    return starters
+
+
+def _scarce_locks(pipeline: Pipeline, starters: Mapping[int, list[tuple[ObjectRef, _Rival]]]) -> set[ObjectRef]:
+    """Return the locks that all `starters` together can keep from another app, whatever they wait for."""
+    rivals_by_lock: dict[ObjectRef, list[_Rival]] = defaultdict(list)
+    for requests in starters.values():
+        for lock, rival in requests:
+            rivals_by_lock[lock].append(rival)
+    # Apps of one namespace that need the same permits of a lock have the same answer.
+    apps: dict[tuple[ObjectRef, str, int], Workload] = {}
+    for app in pipeline.workloads:
+        for lock, permits in _permits_to_start(app).items():
+            if app.endless and any(rival.workload is not app for rival in rivals_by_lock[lock]):
+                apps[lock, app.ref.namespace, permits] = app
+    return {lock for (lock, *_), app in apps.items() if _can_lock_out(pipeline, rivals_by_lock[lock], app, lock)}
 
 
 def _awaited_apps(search: Search, waiter: Workload) -> dict[int, ObjectRef]:
@@ -85,7 +117,7 @@ def _awaited_apps(search: Search, waiter: Workload) -> dict[int, ObjectRef]:
 
     An awaited Job is left out, because it has ended and needs no lock again.
     """
-    workloads, numbers = search.pipeline.workloads, search.unhindered.numbers
+    workloads, numbers = search.pipeline.workloads, search.pipeline.numbers
     apps: dict[int, ObjectRef] = {}
     for awaited, _ in waiter.conditions:
         pending = [awaited]
@@ -115,7 +147,7 @@ def _can_lock_out(pipeline: Pipeline, rivals: Sequence[_Rival], app: Workload, l
         return lock.kind == Kind.RWMUTEX and has_writer
     asked_by_namespace: defaultdict[str, int] = defaultdict(int)
     for rival in rivals:
-        asked_by_namespace[rival.workload.ref.namespace] += _starting_pods(pipeline, rival.workload) * rival.permits
+        asked_by_namespace[rival.workload.ref.namespace] += rival.pods * rival.permits
     namespace_limit = share(pipeline, lock)
     if asked_by_namespace[app.ref.namespace] + needed > namespace_limit:
         return True
@@ -123,15 +155,18 @@ def _can_lock_out(pipeline: Pipeline, rivals: Sequence[_Rival], app: Workload, l
     return taken + needed > capacity(pipeline, lock)
 
 
-def _starting_pods(pipeline: Pipeline, workload: Workload) -> int:
+def _starting_pods(workload: Workload, most_replicas: Mapping[ObjectRef, int]) -> int:
     """Return how many pods of a workload can ask for a lock at the same time. An autoscaler may raise that number."""
     is_ordered = workload.ref.kind == "StatefulSet" and workload.document.spec.get("podManagementPolicy") != "Parallel"
-    if is_ordered:
-        return workload.at_once
+    return workload.at_once if is_ordered else max(workload.at_once, most_replicas.get(workload.ref, 0))
+
+
+def _autoscaled_replicas(pipeline: Pipeline) -> dict[ObjectRef, int]:
+    """Return the `maxReplicas` of each workload that has a HorizontalPodAutoscaler."""
+    most_replicas: dict[ObjectRef, int] = {}
     for ref, document in pipeline.definitions:
-        if ref.kind != "HorizontalPodAutoscaler":
-            continue
-        target = mapping_in(document.spec, "scaleTargetRef")
-        if ref._replace(kind=target.get("kind", ""), name=target.get("name", "")) == workload.ref:
-            return max(workload.at_once, whole_in(document.spec, "maxReplicas", 0))
-    return workload.at_once
+        if ref.kind == "HorizontalPodAutoscaler":
+            target = mapping_in(document.spec, "scaleTargetRef")
+            workload = ref._replace(kind=str(target.get("kind", "")), name=str(target.get("name", "")))
+            most_replicas.setdefault(workload, whole_in(document.spec, "maxReplicas", 0))
+    return most_replicas

@@ -24,11 +24,20 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
-__all__ = ["PodStep", "Verb", "planned", "release"]
+__all__ = ["PodStep", "SelectedJobs", "Verb", "planned", "release"]
 
 Verb = Literal[
     "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "warned"
 ]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class SelectedJobs:
+    """The Jobs that a label selector stands for. All steps that wait for the same state of these Jobs share one."""
+
+    refs: tuple[ObjectRef, ...]
+    condition: Condition
+    """What each of the Jobs must meet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +71,8 @@ class PodStep:
     """True for an acquire with `hold-until`, whose lock outlasts the pod: until a barrier opens or its Job ends."""
     condition: Condition | None = None
     """What a wait of `wait-for` asks of its object, which may be of any kind. Such a wait only reads the object."""
+    selected: SelectedJobs | None = None
+    """The Jobs for which the step waits, one after the other. Its object is then only the selector's name."""
     reason: str = ""
     """Why koncli would refuse the call, or warn about it."""
 
@@ -69,6 +80,11 @@ class PodStep:
     def ref(self) -> ObjectRef:
         """The only object of every step but an acquire."""
         return next(iter(self.objects))
+
+    @property
+    def awaited(self) -> ObjectRef | SelectedJobs:
+        """What a wait is for."""
+        return self.selected or self.ref
 
     def anchors_for(self, ref: ObjectRef) -> tuple[str, str]:
         """Return the texts by which to find the line that names an object. Each kind has its own annotation."""

@@ -8,6 +8,7 @@ the manifests of what it waits for. For example, a Deployment of run `v2` waits 
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.findings import finding
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.check.findings import Finding, Search
+    from konductor_core.check.selectors import Selection
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
@@ -86,18 +88,24 @@ def too_few_jobs(search: Search) -> Iterator[Finding]:
 
 def selected_without_run(search: Search) -> None:
     """Warn of a Job that has the labels of a selector, but does not count because it lacks the run."""
-    for waiter, job in search.pipeline.selections.without_run:
-        text = (
+    for waiter, jobs in search.pipeline.selections.without_run:
+        texts = (
             f"{waiter.ref.id} does not wait for {waiter.name_of(job.ref)}, which has the selected labels but no run: "
             f"give both the same {Annotation.RUN}"
+            for job in jobs
         )
-        search.pipeline.warn(waiter.document, Annotation.WAIT_FOR, [text])
+        search.pipeline.warn(waiter.document, Annotation.WAIT_FOR, texts)
 
 
 def forgotten_failures(search: Search) -> None:
     """Warn of a selector without a count, if a TTL can take a failed Job out of it while another remains."""
-    for waiter, selector, job in search.pipeline.selections.uncounted:
-        if TTL in job.document.spec:
+
+    @cache
+    def first_with_ttl(selection: Selection) -> Workload | None:
+        return next((job for job in selection.workloads if TTL in job.document.spec), None)
+
+    for waiter, selector, selection in search.pipeline.selections.uncounted:
+        if job := first_with_ttl(selection):
             text = (
                 f"{waiter.ref.id} would start once {TTL} has deleted a failed {waiter.name_of(job.ref)}: add the "
                 f"number of Jobs after {waiter.name_of(selector)}"
@@ -124,23 +132,29 @@ def running_jobs(search: Search) -> None:
 def short_histories(search: Search) -> None:
     """Warn of a selected CronJob whose Jobs may be gone, and not remembered, when the waiting pod is created."""
     remembering = {workload.ref for workload in search.pipeline.workloads if remembers_runs(workload)}
-    for (waiter, selector), cron_jobs in search.pipeline.selections.cron_jobs.items():
+    short_settings = cache(_short_settings)
+    for (waiter, selector), selection in search.pipeline.selections.cron_jobs.items():
         if waiter in remembering:
             continue
-        for cron_job in cron_jobs:
-            spec = cron_job.document.spec
-            ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
-            short_settings = []
-            if isinstance(ttl, int) and ttl < _DAY_S:
-                short_settings.append(TTL)
-            if spec.get(_HISTORY_LIMIT) == 0:
-                short_settings.append(_HISTORY_LIMIT)
-            for setting in short_settings:
-                text = (
-                    f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
-                    f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
-                )
-                search.pipeline.warnings.append(CheckWarning(cron_job.document, setting, text, subject=waiter.id))
+        for cron_job, setting in short_settings(selection):
+            text = (
+                f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
+                f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
+            )
+            search.pipeline.warnings.append(CheckWarning(cron_job.document, setting, text, subject=waiter.id))
+
+
+def _short_settings(selection: Selection) -> list[tuple[Workload, str]]:
+    """Return each selected CronJob with each of its settings that deletes its Jobs soon."""
+    settings = []
+    for cron_job in selection.cron_jobs:
+        spec = cron_job.document.spec
+        ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
+        if isinstance(ttl, int) and ttl < _DAY_S:
+            settings.append((cron_job, TTL))
+        if spec.get(_HISTORY_LIMIT) == 0:
+            settings.append((cron_job, _HISTORY_LIMIT))
+    return settings
 
 
 def remembers_runs(waiter: Workload) -> bool:
@@ -159,7 +173,7 @@ def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workloa
         for ref, condition in waiter.conditions:
             if isinstance(condition, StatusField):
                 continue
-            if indexes := search.unhindered.numbers.get(ref):
+            if indexes := search.pipeline.numbers.get(ref):
                 yield waiter, ref, [workloads[index] for index in indexes]
 
 

@@ -96,8 +96,8 @@ class Workload:
 
     @property
     def conditions(self) -> list[tuple[ObjectRef, Condition]]:
-        """The conditions of its `wait-for`, each with its object."""
-        return [(step.ref, step.condition) for step in self.steps if step.condition]
+        """The conditions of its `wait-for`, each with its object. Waits for `SelectedJobs` are left out."""
+        return [(step.ref, step.condition) for step in self.steps if step.condition and not step.selected]
 
     def anchors_for(self, ref: ObjectRef) -> tuple[str, ...]:
         """Return the texts by which to find the line of the manifest that first names an object."""

@@ -15,7 +15,7 @@ from konductor_core.values.names import NAME_PATTERN
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["is_selector", "selector_name", "selects"]
+__all__ = ["equalities", "is_selector", "selector_name", "selects"]
 
 _VALUE: Final = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _KEY: Final = rf"((?=[^/]{{1,253}}/){NAME_PATTERN}/)?{_VALUE}"
@@ -47,9 +47,10 @@ def is_selector(name: str) -> bool:
 
 def selects(selector: str, labels: Mapping[str, object]) -> bool:
     """Return whether an object with these labels matches a selector that `selector_name` has returned."""
-    return _equalities(selector).items() <= labels.items()
+    return equalities(selector).items() <= labels.items()
 
 
 @lru_cache(maxsize=256)
-def _equalities(selector: str) -> dict[str, str]:
+def equalities(selector: str) -> Mapping[str, str]:
+    """Return the labels of a selector that `selector_name` has returned."""
     return dict(term.split("=") for term in selector[1:-1].split(",") if term)

@@ -70,7 +70,7 @@ class RunSource:
         """Yield the uses of objects that the manifests name."""
         for workload in self._pipeline.workloads:
             for step in workload.steps:
-                # The steps have a wait for each Job of a selector, but the graph leads those through the selector.
+                # `_planned_selections` yields the waits for the Jobs of a selector.
                 if step.verb not in _USE_OF_VERB or isinstance(step.condition, JobSelector):
                     continue
                 is_own_acquire = step.verb == "acquire" and workload.ref.namespace == namespace
