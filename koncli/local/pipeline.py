@@ -13,15 +13,17 @@ import dataclasses
 import time
 import uuid
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
 
-from koncli.local.pods.pod import FAILED, SUCCEEDED, Pod, PodEvents
+from koncli.local.pods.pod import FAILED, SUCCEEDED, Pod
 from koncli.local.pods.values import Identity
 from koncli.local.workloads.endings import Ending, WorkloadState, is_final
 from koncli.local.workloads.jobs import Job
 from koncli.local.workloads.replicas import SHORTEST_READY_MS, Replicas
 from koncli.local.workloads.snapshots import workload_state_of
 from konductor_core.explain.live.sentences import not_met
+from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -52,6 +54,28 @@ class Failure:
         return cls(workload.reference, workload.reason or "a pod has failed", workload.failed_pod())
 
 
+class ClusterEvents(Protocol):
+    """Receives the output and the changes of all workloads."""
+
+    def lines(self, pod: str, container: str, texts: list[str]) -> None:
+        """A container has printed these lines."""
+
+    def say(self, text: str) -> None:
+        """Print a line of the runner itself."""
+
+    def changed(self, workload: ObjectRef) -> None:
+        """The state of a workload, or of one of its pods, has changed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _WorkloadEvents:
+    """The `PodEvents` of one workload's pods."""
+
+    lines: Callable[[str, str, list[str]], None]
+    say: Callable[[str], None]
+    changed: Callable[[], None]
+
+
 class LocalCluster:
     """The Jobs, Deployments, Pods and their like of a run, all started together as `kubectl apply` does."""
 
@@ -59,7 +83,7 @@ class LocalCluster:
         self,
         documents: Documents,
         hosts: Mapping[str, Host],
-        events: PodEvents,
+        events: ClusterEvents,
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
         report: Callable[[list[Pod]], Coroutine[Any, Any, None]],
     ) -> None:
@@ -83,10 +107,25 @@ class LocalCluster:
             Job(spec, self._make_job_pod, run_pod, events.say, prefix(spec.pod.namespace)) for spec in documents.jobs
         ]
         self.replicas = [
-            Replicas(spec, self._make_replica, run_pod, self._say_and_notify, prefix(spec.pod.namespace))
+            Replicas(
+                spec,
+                self._make_replica,
+                run_pod,
+                partial(self._say_and_notify, ObjectRef(spec.kind, spec.pod.namespace, spec.name)),
+                prefix(spec.pod.namespace),
+            )
             for spec in documents.replicas
         ]
-        self.bare = [self._make_pod(name, spec) for name, spec in documents.pods]
+        self.bare = [
+            self._make_pod(name, spec, ObjectRef("Pod", spec.namespace, name)) for name, spec in documents.pods
+        ]
+        self.owners: dict[ObjectRef, Job | Replicas] = {
+            **{ObjectRef("Job", job.spec.pod.namespace, job.name): job for job in self.jobs},
+            **{ObjectRef(owner.spec.kind, owner.spec.pod.namespace, owner.name): owner for owner in self.replicas},
+        }
+        """The Jobs and `Replicas`, by their references."""
+        for ref, owner in self.owners.items():
+            owner.on_change = partial(events.changed, ref)
         self._ends: dict[PodOwner | Pod, Failure | None] = {}
         """The workloads that have ended and were reported, each with its failure or None."""
         self._hopeless = asyncio.Event()
@@ -143,11 +182,8 @@ class LocalCluster:
 
     async def _until_complete(self, finite_tasks: list[asyncio.Task[None]]) -> None:
         """Wait for the end of the `finite_tasks`, and then until the workloads that never end are available."""
-        pending = set(finite_tasks)
-        while pending:
-            done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
-            for task in done:
-                task.result()
+        for ended in asyncio.as_completed(finite_tasks):
+            await ended
         # All must be available at the same time, so check them all again after each wait.
         while unavailable := [owner for owner in self.replicas if not owner.available.is_set()]:
             await unavailable[0].available.wait()
@@ -177,11 +213,12 @@ class LocalCluster:
         """Kill all pods at once."""
         await asyncio.gather(*(pod.kill() for pod in self.pods))
 
-    def wake(self) -> None:
-        """Let the owners check their pods: the state of one has changed."""
+    def _pod_changed(self, workload: ObjectRef) -> None:
+        """Let a workload check its pods, and announce that the state of one has changed."""
         self._changed.set()
-        for owner in (*self.jobs, *self.replicas):
+        if owner := self.owners.get(workload):
             owner.wake()
+        self._events.changed(workload)
 
     def unfinished(self) -> list[str]:
         """Return the workloads that have not ended, such as `job/load`. `Replicas` have their state added."""
@@ -189,16 +226,16 @@ class LocalCluster:
         replicas = [f"{owner.reference} ({owner.facts})" for owner in self.replicas if owner.ended is None]
         return jobs + replicas + [_reference(pod) for pod in self.bare if pod.ended is None]
 
-    def _say_and_notify(self, text: str) -> None:
+    def _say_and_notify(self, workload: ObjectRef, text: str) -> None:
         """Print a line about a Deployment or the like, and announce the change: pods or gates may wait for it."""
         self._events.say(text)
-        self._events.changed()
+        self._pod_changed(workload)
 
     async def _run_owner(self, owner: PodOwner) -> None:
         """Run a Job, a Deployment or the like to its end, and record how it ended."""
         await owner.run()
         await self._report(owner.pods)
-        self._events.changed()
+        owner.on_change()
         self._note_end(owner, Failure.of(owner) if owner.phase == FAILED else None)
 
     async def _run_pod(self, pod: Pod) -> None:
@@ -217,7 +254,7 @@ class LocalCluster:
         spec = job.pod if index is None or job.pod_at is None else job.pod_at(index)
         if index is not None and not spec.hostname:
             spec = dataclasses.replace(spec, hostname=f"{job.name}-{index}")
-        return self._make_pod(name, spec, index)
+        return self._make_pod(name, spec, ObjectRef("Job", job.pod.namespace, job.name), index)
 
     def _make_replica(self, name: str, spec: ReplicaSpec) -> Pod:
         """Create a pod of a Deployment or the like. Only a StatefulSet has `spec.first`, and labels each pod."""
@@ -226,13 +263,17 @@ class LocalCluster:
             "apps.kubernetes.io/pod-index": name.rpartition("-")[2],
         }
         owner = {"kind": spec.kind, "name": spec.name}
-        return self._make_pod(name, spec.pod, labels={} if spec.first is None else ordinal_labels, owner=owner)
+        workload = ObjectRef(spec.kind, spec.pod.namespace, spec.name)
+        labels = {} if spec.first is None else ordinal_labels
+        return self._make_pod(name, spec.pod, workload, labels=labels, owner=owner)
 
     def _make_pod(
         self,
         name: str,
         spec: PodSpec,
+        workload: ObjectRef,
         index: int | None = None,
+        *,
         labels: Mapping[str, str] | None = None,
         owner: Mapping[str, str] | None = None,
     ) -> Pod:
@@ -247,7 +288,8 @@ class LocalCluster:
             prefix=self.namespaces.prefix(spec.namespace),
             owner=owner or {},
         )
-        pod = Pod(identity, spec, host, self._events)
+        events = _WorkloadEvents(self._events.lines, self._events.say, partial(self._pod_changed, workload))
+        pod = Pod(identity, spec, host, events)
         self.pods.append(pod)
         return pod
 

@@ -85,7 +85,7 @@ class Options:
 
 
 class Runner:
-    """Runs the manifests once. It is also the pods' `PodEvents`, and passes their events on to the view."""
+    """Runs the manifests once. It is also the `ClusterEvents`, and passes those on to the view."""
 
     def __init__(self, documents: Documents, options: Options, view: LinesView) -> None:
         self.documents = documents
@@ -153,12 +153,10 @@ class Runner:
         """Print a line of the runner."""
         self.view.say(text)
 
-    def changed(self) -> None:
-        """Update everything that depends on the state of pods."""
-        if self.cluster is not None:
-            self.cluster.wake()
+    def changed(self, workload: ObjectRef) -> None:
+        """Update everything that depends on the state of a workload and its pods."""
         if self._gates is not None:
-            self._gates.wake()
+            self._gates.wake(workload)
         if self._standstill is not None:
             self._standstill.moved()
         self.view.changed()
@@ -217,7 +215,7 @@ class Runner:
 
         # Create the objects in Redis.
         client = stack.enter_context(Konductor(namespace=namespace, settings=settings))
-        self.objects = objects = RunObjects(client, self.documents)
+        self.objects = objects = RunObjects(client, self.documents, owns_server=not is_external)
         stack.callback(objects.close, delete=is_external and not self.options.keep)
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
         for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
@@ -229,7 +227,7 @@ class Runner:
         await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=self.options.keep)
         self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
-        controller.arrivals.jobs = cluster.jobs
+        controller.arrivals.jobs = {job.spec.uid: job for job in cluster.jobs}
         self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
         self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
 
@@ -239,7 +237,7 @@ class Runner:
         self.view.start(lambda: cluster.pods, objects.statuses)
         objects.follow(  # it calls back from another thread
             lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
-            lambda: _call_in_loop(loop, _wake_all, gates, controller.arrivals),
+            lambda changed: _call_in_loop(loop, _wake, gates, controller.arrivals, changed),
         )
         # `HoldLoop` renews the locks of `hold-until`, and deletes the pods that an object asks to stop. On an external
         # Redis it always looks for such requests, because there may be further objects, whose specs are not known here.
@@ -252,6 +250,7 @@ class Runner:
         try:
             outcome = await self._until_over(k, cluster, self._standstill, background)
             if self._outcome is None:  # after a signal, stop without waiting for Redis
+                await controller.arrivals.flush()
                 with contextlib.suppress(Unavailable):
                     await gates.evaluate_now()  # its loop may not have seen the change that has ended the run
             outcome = await self._announce(outcome, cluster)
@@ -262,6 +261,7 @@ class Runner:
             with contextlib.suppress(Unavailable):  # without Redis, the `hold-until` locks expire by their TTL
                 await holds.tend(is_over=True)
             if self._outcome is None:
+                await controller.arrivals.flush()
                 await pulse.end()
                 await asyncio.to_thread(objects.refresh)
         except BaseException:
@@ -395,9 +395,10 @@ def _may_stop_holders(objects: RunObjects) -> bool:
     return any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
 
 
-def _wake_all(*loops: GateLoop | LocalArrivals) -> None:
-    for loop in loops:
-        loop.wake()
+def _wake(gates: GateLoop, arrivals: LocalArrivals, changed: ObjectRef | None) -> None:
+    """Tell the loops that an object has changed. None stands for any object."""
+    gates.wake(changed)
+    arrivals.wake()
 
 
 def _call_in_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:

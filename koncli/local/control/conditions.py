@@ -6,8 +6,10 @@ records.
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Final
 
+from koncli.local.control.pacing import pause_s
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.observed_states import ObservedState
 from konductor_core.conditions.wait_for import ended_waits, has_changed, unmet_conditions
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
     from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.models import Condition
 
 _LEAVE_OUT: Final = "leave this condition out of local runs"
 """The advice for a condition that a local run cannot judge."""
@@ -42,36 +45,58 @@ class LocalWaitForTracker:
         """When each pod was first seen waiting, by Redis' clock."""
         self._listed_namespaces: set[str] = set()
         """The namespaces for which Redis has a list of this run's waiting pods, for `koncli explain`."""
+        self._listed_at = 0.0
+        """When those lists were last written, in monotonic seconds."""
+        self._unmet_selectors: dict[tuple[Condition, str, int], list[Unmet]] = {}
+        """The results of this round for selectors, by condition, namespace, and the `id` of the selector's state."""
 
     async def judge(self, state_reader: LocalStateReader) -> None:
-        """Judge all waiting pods once, and list those that still wait in Redis. Raises `KonductorError`.
+        """Judge the waiting pods for which something has changed, and list all that still wait in Redis.
 
-        Call it at least once per `HEARTBEAT`, or the lists expire.
+        Raises `KonductorError`. Call it at least once per `HEARTBEAT`, or the lists expire.
         """
-        # Begin with the namespaces of the last round, so that a list is emptied when its last pod stops waiting.
-        waiting_pods: dict[str, list[GatedPod]] = {namespace: [] for namespace in self._listed_namespaces}
-        for pod in list(self._cluster.pods):
-            if pod.conditions_met.is_set() or pod.stopping:
-                continue
-            namespace = pod.identity.namespace
-            before = pod.unmet
-            unmet = await self._unmet(pod, state_reader)
-            if has_changed(before, unmet):  # note the waits that have ended, for the pod's history
-                now_ms = await self._k.driver.run(dirty_set.now_ms(namespace))
-                pod.waited += ended_waits(before, unmet, namespace, now_ms)
-                self._since_ms.setdefault(pod, now_ms)
-            pod.unmet = unmet
-            pod.conditions_judged.set()
-            if not pod.unmet:
-                pod.conditions_met.set()
-                continue
-            if has_changed(before, pod.unmet):
-                self._say(f"pod {pod.label} waits for {pod.awaited}")
-            waiting_pods.setdefault(namespace, []).append(GatedPod(pod.name, self._since_ms[pod], tuple(pod.unmet)))
-        for namespace, pods in waiting_pods.items():
-            await self._k.driver.run(gated_pods.publish(namespace, pods))
-        self._listed_namespaces = {namespace for namespace, pods in waiting_pods.items() if pods}
+        self._unmet_selectors.clear()
+        waiting = [pod for pod in self._cluster.pods if not pod.conditions_met.is_set() and not pod.stopping]
+        for pod in waiting:
+            if pod not in state_reader.judged and not pod.stopping:
+                await self._judge_pod(pod, state_reader)
+                state_reader.judged.add(pod)
+        waiting = [pod for pod in waiting if pod.unmet and not pod.stopping]
+        pause_left_s = self._listed_at + pause_s(len(waiting)) - time.monotonic()
+        if pause_left_s > 0:
+            state_reader.due_ms = min(state_reader.due_ms, round(1000 * pause_left_s))
+        else:
+            await self._list(waiting)
         self._cluster.end_if_hopeless()
+
+    async def _judge_pod(self, pod: Pod, state_reader: LocalStateReader) -> None:
+        """Let a pod go on if its conditions are met, or else say what it waits for if that is new."""
+        namespace = pod.identity.namespace
+        before = pod.unmet
+        unmet = await self._unmet(pod, state_reader)
+        is_news = has_changed(before, unmet)
+        if is_news:  # note the waits that have ended, for the pod's history
+            now_ms = await self._k.driver.run(dirty_set.now_ms(namespace))
+            pod.waited += ended_waits(before, unmet, namespace, now_ms)
+            self._since_ms.setdefault(pod, now_ms)
+        pod.unmet = unmet
+        pod.conditions_judged.set()
+        if not unmet:
+            pod.conditions_met.set()
+        elif is_news:
+            self._say(f"pod {pod.label} waits for {pod.awaited}")
+
+    async def _list(self, waiting: list[Pod]) -> None:
+        """Write the waiting pods of each namespace to Redis."""
+        # Begin with the namespaces of the last call, so that a list is emptied when its last pod stops waiting.
+        by_namespace: dict[str, list[GatedPod]] = {namespace: [] for namespace in self._listed_namespaces}
+        for pod in waiting:
+            gated_pod = GatedPod(pod.name, self._since_ms[pod], tuple(pod.unmet))
+            by_namespace.setdefault(pod.identity.namespace, []).append(gated_pod)
+        for namespace, pods in by_namespace.items():
+            await self._k.driver.run(gated_pods.publish(namespace, pods))
+        self._listed_namespaces = {namespace for namespace, pods in by_namespace.items() if pods}
+        self._listed_at = time.monotonic()
 
     async def _unmet(self, pod: Pod, state_reader: LocalStateReader) -> list[Unmet]:
         """Return the conditions of a pod's `wait-for` that are not met now."""
@@ -86,10 +111,17 @@ class LocalWaitForTracker:
         for condition in conditions:
             target = reference_of(condition, namespace)
             if isinstance(condition, JobSelector):
-                observed_states = {target: await state_reader.of_selector(target, pod)}
-            elif isinstance(condition, StatusField):
+                state = await state_reader.of_selector(target, pod)
+                key = condition, namespace, id(state)
+                if key not in self._unmet_selectors:
+                    self._unmet_selectors[key] = unmet_conditions(
+                        [condition], namespace, requested.run, {target: state}
+                    )
+                unmet += self._unmet_selectors[key]
+                continue
+            if isinstance(condition, StatusField):
                 observed_states = {target: ObservedState("a local run cannot judge a status field", remedy=_LEAVE_OUT)}
             else:
-                observed_states = await state_reader.of([target], _LEAVE_OUT)
+                observed_states = await state_reader.of([target], _LEAVE_OUT, pod)
             unmet += unmet_conditions([condition], namespace, requested.run, observed_states)
         return unmet

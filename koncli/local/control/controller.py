@@ -19,7 +19,7 @@ from konductor_core.conditions.wait_for import ended_waits
 from konductor_core.errors import KonductorError, Unavailable, WaitTimeout
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
-from konductor_core.pods.annotations import LEASE_LOST
+from konductor_core.pods.annotations import ACQUIRER, LEASE_LOST
 from konductor_core.rules.lifecycle import pods
 from konductor_core.rules.lifecycle.decisions import stop_after_loss
 from konductor_core.values.durations import to_text
@@ -81,14 +81,13 @@ class LocalController:
         await self._schedule(pod)
         if pod.waited:  # publish again, so that the history shows the `wait-for` conditions that it has waited for
             await self._publish(pod)
-        lease_task = asyncio.create_task(self._watch_grants(pod))
+        lease_task = asyncio.create_task(self._watch_grants_once_acquired(pod))
         arrival_task = asyncio.create_task(self._watch_main_containers(pod))
-        ended = asyncio.Event()
-        publish_task = asyncio.create_task(self._publish_start(pod, ended))
+        publish_task = asyncio.create_task(self._publish_start(pod))
         try:
             await pod.run()
         finally:
-            ended.set()
+            pod.end_waits()
         lease_task.cancel()
         await arrival_task
         await publish_task  # or it could overwrite the pod's result, which `_clean_up` publishes, with an older state
@@ -113,21 +112,12 @@ class LocalController:
         gone_ms = origin.ended_ms if pod.deleted and self.is_stopping else 0
         return origin._replace(waited=tuple(waited), gone_ms=gone_ms, is_local=True)
 
-    async def _publish_start(self, pod: Pod, ended: asyncio.Event) -> None:
+    async def _publish_start(self, pod: Pod) -> None:
         """Publish the pod when its app has started, and again when `early-release: ready` has released its leases."""
-        await self._publish_when(lambda: pod.app_started is not None, pod, ended)
-        if pod.spec.requested.releases_when_ready:
-            await self._publish_when(lambda: pod.has_released, pod, ended)
-
-    async def _publish_when(self, is_due: Callable[[], bool], pod: Pod, ended: asyncio.Event) -> None:
-        """Publish the pod once, as soon as `is_due` returns True, unless it has `ended` before."""
-        while not ended.is_set():
-            if is_due():
-                await self._publish(pod)
-                return
-            with suppress(TimeoutError):
-                async with asyncio.timeout(_POLL_S):
-                    await ended.wait()
+        if await pod.until(lambda: pod.app_started is not None):
+            await self._publish(pod)
+        if pod.spec.requested.releases_when_ready and await pod.until(lambda: pod.has_released):
+            await self._publish(pod)
 
     async def _schedule(self, pod: Pod) -> None:
         """Hold back a pod that has the scheduling gate until its waits have ended; fail it if one never can."""
@@ -183,11 +173,15 @@ class LocalController:
     async def _watch_main_containers(self, pod: Pod) -> None:
         """Arrive for a pod once its main containers (annotation `main-container`) succeed, even if others run on."""
         main_states = [pod.containers.get(name) for name in pod.spec.requested.main_containers]
-        while main_states and pod.ended is None:
-            if all(state and state.succeeded for state in main_states):
-                await self.arrivals.report([pod])
-                return
-            await asyncio.sleep(_POLL_S)
+        if main_states and await pod.until(lambda: all(state and state.succeeded for state in main_states)):
+            await self.arrivals.report([pod])
+
+    async def _watch_grants_once_acquired(self, pod: Pod) -> None:
+        """Watch a pod's leases from when it can have any, so that hundreds of queued pods cost nothing."""
+        acquirer = pod.containers.get(ACQUIRER)
+        if acquirer and not pod.spec.requested.api:
+            await pod.until(lambda: acquirer.succeeded)
+        await self._watch_grants(pod)
 
     async def _watch_grants(self, pod: Pod) -> None:
         """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""

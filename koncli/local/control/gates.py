@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from typing import TYPE_CHECKING, Final
 
-from koncli.local.control.objects import KEYS, RETRY_S
+from koncli.local.control.leases import KEYS
+from koncli.local.control.objects import RETRY_S
 from koncli.local.control.observed_states import LocalStateReader
 from konductor_core.conditions.evaluate import is_news, judge, references
 from konductor_core.errors import NotFound, Unavailable
 from konductor_core.flows.opening import gates
 from konductor_core.models import GateStatus
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -47,20 +50,38 @@ class GateLoop:
         self._wake = asyncio.Event()
         self._conditions = conditions
         self._evaluating = asyncio.Lock()
+        self._changed: set[ObjectRef] | None = None
+        """The workloads and objects that have changed since the last round. None if any may have."""
+        self._gates: set[ObjectRef] = set()
+        """The Gates of the run's namespaces, and those that have been deleted."""
 
-    def wake(self) -> None:
-        """Evaluate again: an object or a pod has changed."""
+    def wake(self, changed: ObjectRef | None) -> None:
+        """Evaluate what depends on a workload or an object that has changed. With None, evaluate everything."""
+        if changed is None:
+            self._changed = None
+        elif self._changed is not None:
+            self._changed.add(changed)
         self._wake.set()
 
     async def run(self) -> None:
-        """Evaluate all gates whenever something changes, until cancelled."""
+        """Evaluate the gates and pods that each change concerns, until cancelled."""
+        state_reader = LocalStateReader(self._k, self._cluster)
+        all_due_at = 0.0
         while True:
             self._wake.clear()
-            state_reader = LocalStateReader(self._k, self._cluster)
+            changed, self._changed = self._changed, set()
             try:
+                if changed is None or time.monotonic() >= all_due_at:  # some changes, such as an expiry, send no nudge
+                    state_reader = LocalStateReader(self._k, self._cluster)
+                    all_due_at = time.monotonic() + HEARTBEAT / 1000
+                    await self._list_gates()
+                else:
+                    state_reader.begin_round(changed)
+                    self._gates |= {ref for ref in changed if ref.kind == Kind.GATE}
                 await self._evaluate_all(state_reader)
                 await self._conditions.judge(state_reader)
             except Unavailable:
+                self._changed = None
                 state_reader.due_ms = round(RETRY_S * 1000)
             # Sleep until something changes, or until time alone may change a result.
             waiting = asyncio.create_task(self._wake.wait())
@@ -70,14 +91,21 @@ class GateLoop:
 
     async def evaluate_now(self) -> None:
         """Evaluate all gates, without waiting for the loop's next round. Raises `Unavailable`."""
+        await self._list_gates()
         await self._evaluate_all(LocalStateReader(self._k, self._cluster))
 
+    async def _list_gates(self) -> None:
+        for namespace in self._cluster.namespaces.names:
+            listed = await self._k.in_namespace(namespace).objects(Kind.GATE)
+            self._gates |= {ObjectRef(kind, namespace, name) for kind, name in listed}
+
     async def _evaluate_all(self, state_reader: LocalStateReader) -> None:
+        """Evaluate the Gates for which something has changed."""
         async with self._evaluating:  # or an older verdict of the loop could be stored after that of `evaluate_now`
-            for namespace in self._cluster.namespaces.names:
-                for kind, name in await self._k.in_namespace(namespace).objects(Kind.GATE):
-                    if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
-                        await self._evaluate(gate, state_reader)
+            for gate in sorted(self._gates):
+                if gate not in self._existing and gate not in state_reader.judged:
+                    state_reader.judged.add(gate)  # first, because a new verdict takes it out again
+                    await self._evaluate(gate, state_reader)
 
     async def _evaluate(self, gate: ObjectRef, state_reader: LocalStateReader) -> None:
         """Evaluate a Gate, or each of its keys, if it still waits and no custom resource owns it."""
@@ -94,8 +122,9 @@ class GateLoop:
         """Judge one Gate or key. Store the verdict if it has changed, or a waiter has asked for an evaluation."""
         # In this spec, a condition that names a keyed object without a key has the key of this Gate.
         spec = await self._k.driver.run(gates.in_run(status))
-        observed_states = await state_reader.of(references(spec, status.namespace), _OPEN_BY_HAND)
+        observed_states = await state_reader.of(references(spec, status.namespace), _OPEN_BY_HAND, status.ref.parent)
         verdict = judge(spec, status.namespace, observed_states, status.checks)
         if is_news(status, verdict):
             keys = ObjectKeys(status.namespace, Kind.GATE, status.name, status.key)
             await self._k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))
+            state_reader.forget(status.ref.parent)  # what waits for this Gate may go on in this round

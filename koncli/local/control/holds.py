@@ -103,6 +103,10 @@ class HoldLoop:
         """Delete the pods that are asked to stop, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
         for pod in [pod for pod in self._cluster.pods if pod.spec.requested.acquires and not pod.stopping]:
+            # Parsing takes time, and hundreds of pods may queue. Only one with an exit can have failed to start.
+            has_exit = any(run.exit or run.restarts for run in pod.containers.values())
+            if not has_exit and not self._may_stop:
+                continue
             parsed = pods.Pod.of(pod_body(pod))
             now = asyncio.get_running_loop().time()
             cannot_start = bool(parsed.containers.stuck)

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import NO_CHANGE_DUE, Follower
+from koncli.local.control.leases import LeaseReleaser
+from koncli.local.control.pacing import pause_s
 from konductor_core.errors import Denied, NotFound, Unavailable
-from konductor_core.flows.maintenance.reclaiming import reclaim
-from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -26,24 +27,39 @@ if TYPE_CHECKING:
 RETRY_S: Final = 1.0
 """Pause after an error of Redis."""
 _CLOSING_TIMEOUT_S: Final = 5.0
-KEYS: Final = 1_000
-"""The most keys that are read of one keyed object. A *key* is an independent copy of the object, such as one per
-table."""
+_LISTS: Final = ("arrivals", "finished", "members", "missing", "holders", "waiters", "listeners")
+"""The fields of a status that grow with the number of pods."""
+
+
+class _NudgedFollower(Follower):
+    """A `Follower` that also reports the nudges of objects that it does not follow."""
+
+    on_nudge: Callable[[tuple[Kind, str]], None]
+
+    def nudged(self, key: tuple[Kind, str]) -> None:
+        self.on_nudge(key)
+        super().nudged(key)
 
 
 class RunObjects:
     """The Konductor objects of a run, in all its namespaces. Its calls block: the runner makes them in threads."""
 
-    def __init__(self, client: Konductor, documents: Documents) -> None:
+    def __init__(self, client: Konductor, documents: Documents, *, owns_server: bool = False) -> None:
         self.namespaces = documents.namespaces
         """The namespaces that have manifests. Only their objects are followed."""
         self._client = client
         self._documents = documents
         self._used_namespaces = documents.used_namespaces
         """The names of `namespaces`, and of further ones in which the run's pods acquire or change objects."""
+        self._releaser = LeaseReleaser(client, self._used_namespaces, owns_server=owns_server)
         self._created: list[ObjectRef] = []
         self._followers = [self._follower(namespace) for namespace in self.namespaces.names]
         self._on_change: Callable[[Status], None] = lambda _: None
+        self._on_nudge: Callable[[ObjectRef | None], None] = lambda _: None
+        self._paused_until: dict[ObjectRef, float] = {}
+        """For each object, the monotonic time before which it is not read again, because its lists are long."""
+        self._postponed: set[ObjectRef] = set()
+        """The objects that have changed during such a pause."""
         self._threads: list[threading.Thread] = []
         self.existing: set[ObjectRef] = set()
         """Objects that the run must not change, because they existed before it."""
@@ -76,15 +92,16 @@ class RunObjects:
             lines.append(f"{self.namespaces.label(ref)} {action}")
         return lines
 
-    def follow(self, on_change: Callable[[Status], None], on_nudge: Callable[[], None]) -> None:
+    def follow(self, on_change: Callable[[Status], None], on_nudge: Callable[[ObjectRef | None], None]) -> None:
         """Keep `statuses` up to date in a thread for each namespace, which calls `on_change` with each new status.
 
-        The thread calls `on_nudge` when any object of its namespace changes, and when such a change may have been
-        missed.
+        The thread calls `on_nudge` with each object of its namespace that changes, and with None when such a change may
+        have been missed.
         """
         self._on_change = on_change
+        self._on_nudge = on_nudge
         self._threads = [
-            threading.Thread(target=_follow_until_stopped, args=(follower, on_nudge), daemon=True)
+            threading.Thread(target=_follow_until_stopped, args=(follower,), daemon=True)
             for follower in self._followers
         ]
         for thread in self._threads:
@@ -92,20 +109,15 @@ class RunObjects:
 
     def release(self, uid: str) -> list[str]:
         """Release the leases that the ended pod with this uid still holds; return a line for each."""
-        lines = []
-        for object_ref in self._listed():
-            with contextlib.suppress(NotFound):  # deleted since it was listed
-                for status in self._statuses_with_keys(object_ref):
-                    ref = status.ref
-                    keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-                    for lease in getattr(status, "holders", ()):  # not every kind has holders
-                        if any(user.uid == uid for user in lease.users):
-                            self._client.driver.run(reclaim(keys, lease.holder, lease.token, uid))
-                            lines.append(f"{self.namespaces.label(ref)}: released what {lease.holder} still held")
-        return lines
+        return [
+            f"{self.namespaces.label(ref)}: released what {holder} still held"
+            for ref, holder in self._releaser.release(uid)
+        ]
 
     def refresh(self) -> None:
         """Read all objects of the manifests once more, as far as they can be read, and report no more changes."""
+        for ref in list(self._postponed):
+            self._read(ref)
         self._on_change = lambda _: None
         for ref in self.statuses:
             self._read(ref)
@@ -128,28 +140,30 @@ class RunObjects:
             for kind, name in self._client.in_namespace(namespace).objects()
         ]
 
-    def _statuses_with_keys(self, ref: ObjectRef) -> list[Status]:
-        """Return the status of an object and, if it is keyed, those of its keys. Raises `NotFound`."""
-        status = self._handle(ref).status()
-        key_statuses = self._handle(ref).keys(KEYS).statuses if status.spec.keyed else ()
-        return [status, *key_statuses]
-
     def _follower(self, namespace: str) -> Follower:
         """Return a `Follower` that reads the manifests' objects of one namespace, and no others, when they change."""
 
         def manifest_objects() -> list[tuple[Kind, str]]:
+            self._on_nudge(None)  # the follower calls this after each new connection
             return [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace]
 
         def read_changed(kind_and_name: tuple[Kind, str]) -> int:
             kind, name = kind_and_name
-            return self._read(ObjectRef(kind, namespace, name))
+            ref = ObjectRef(kind, namespace, name)
+            pause_left_s = self._paused_until.get(ref, 0.0) - time.monotonic()
+            if pause_left_s > 0:
+                self._postponed.add(ref)
+                return round(1000 * pause_left_s)
+            return self._read(ref)
 
-        return Follower(
+        follower = _NudgedFollower(
             self._client.in_namespace(namespace),
             find=manifest_objects,
             read=read_changed,
             wants=lambda _other_object: False,  # by default, it would follow every object that changes
         )
+        follower.on_nudge = lambda key: self._on_nudge(ObjectRef(key[0], namespace, key[1]))
+        return follower
 
     def _read(self, ref: ObjectRef) -> int:
         """Read one object; return the milliseconds until it changes by itself, or `NO_CHANGE_DUE`."""
@@ -158,6 +172,8 @@ class RunObjects:
         except NotFound, Unavailable:  # keep the last known status
             return NO_CHANGE_DUE
         self.statuses[ref] = status
+        self._postponed.discard(ref)
+        self._paused_until[ref] = time.monotonic() + pause_s(sum(len(getattr(status, name, ())) for name in _LISTS))
         self._on_change(status)
         return status.next_change_ms
 
@@ -166,11 +182,10 @@ class RunObjects:
         return getattr(self._client.in_namespace(ref.namespace), ref.kind.lower())(ref.name, key=ref.key or None)
 
 
-def _follow_until_stopped(follower: Follower, on_nudge: Callable[[], None]) -> None:
+def _follow_until_stopped(follower: Follower) -> None:
     """Run a follower in this thread, and begin again after an error of Redis."""
     while not follower.stopped.is_set():
         with contextlib.suppress(Unavailable):
-            for changed in follower.rounds():
-                if changed:
-                    on_nudge()
+            for _ in follower.rounds():
+                pass
         follower.stopped.wait(RETRY_S)

@@ -132,13 +132,13 @@ class LiveView(LinesView):
         columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True))
         rows = []
         statuses = dict(self._objects)  # a copy, because other threads update them
-        for ref in sorted(statuses, key=lambda ref: (urgency(statuses[ref]), ref)):
+        for ref in sorted(statuses, key=lambda ref: (urgency(statuses[ref]), ref))[: self._console.height]:
             status = statuses[ref]
             facts, phase = object_state(status)
             rows.append(
                 (Span(self.namespaces.label(ref), "bold"), Span(phase, PHASE_COLORS.get(phase, "")), Span(facts))
             )
-        return Section(columns, rows, len(rows))
+        return Section(columns, rows, len(statuses))
 
     def _pod_table(self) -> Section:
         """List the pods, those that have ended last."""
@@ -151,9 +151,8 @@ class LiveView(LinesView):
         )
         pods = sorted(self._pods(), key=lambda pod: -(pod.ended or math.inf))
         ended_count = sum(pod.ended is not None for pod in pods)
-        return Section(
-            columns, [_pod_row(pod) for pod in pods], len(pods), f"more of {len(pods)} pods, {ended_count} ended"
-        )
+        rows = [_pod_row(pod) for pod in pods[: self._console.height]]
+        return Section(columns, rows, len(pods), f"more of {len(pods)} pods, {ended_count} ended")
 
     def _print(self, text: Text) -> None:
         self.guard(lambda: self._console.print(text, soft_wrap=True))

@@ -68,14 +68,17 @@ def back_off_ms(failures: int) -> int:
 class PodEvents(Protocol):
     """Receives the output and the changes of pods."""
 
-    def lines(self, pod: str, container: str, texts: list[str]) -> None:
-        """A container has printed these lines."""
+    @property
+    def lines(self) -> Callable[[str, str, list[str]], None]:
+        """Called with a pod's label, a container's name, and lines that the container has printed."""
 
-    def say(self, text: str) -> None:
-        """Print a line of the runner itself."""
+    @property
+    def say(self) -> Callable[[str], None]:
+        """Prints a line of the runner itself."""
 
-    def changed(self) -> None:
-        """The state of a pod has changed."""
+    @property
+    def changed(self) -> Callable[[], None]:
+        """Called when the state of a pod has changed."""
 
 
 @dataclass(slots=True)
@@ -131,6 +134,8 @@ class Pod:
         self._running: dict[str, Process] = {}
         """The processes of the running containers, by name."""
         self._stopping = asyncio.Event()
+        self._changed = asyncio.Event()
+        self._are_waits_ended = False
         self._expired = False
         """True once its `activeDeadlineSeconds` have passed."""
         self._grace_ms = spec.grace_ms
@@ -237,7 +242,7 @@ class Pod:
         if not self.stopping:
             self.reason = self.reason or reason
             self._stopping.set()
-            self._events.changed()
+            self._announce_change()
         non_sidecars = {
             name: process for name, process in self._running.items() if not self.containers[name].container.sidecar
         }
@@ -254,10 +259,23 @@ class Pod:
     async def until_conditions_judged(self) -> None:
         """Wait until the conditions of its `wait-for` were judged once.
 
-        It first announces a change, because that makes the runner judge the conditions of all pods.
+        It first announces a change, because that makes the runner judge the conditions of new pods.
         """
-        self._events.changed()
+        self._announce_change()
         await self.conditions_judged.wait()
+
+    async def until(self, is_due: Callable[[], bool]) -> bool:
+        """Wait until `is_due` returns True after a change of the pod. Return False after `end_waits`."""
+        while not is_due():
+            if self._are_waits_ended:
+                return False
+            await self._changed.wait()
+        return True
+
+    def end_waits(self) -> None:
+        """End the present and all later waits of `until`, because the pod changes no more."""
+        self._are_waits_ended = True
+        self._changed.set()
 
     async def until_stopping(self) -> None:
         """Wait until the pod is being deleted, or has ended."""
@@ -370,7 +388,7 @@ class Pod:
         run.ended = None
         run.exit = None
         run.ending = False
-        self._events.changed()
+        self._announce_change()
 
         ended = await self._run_process(run, on_lines)
 
@@ -380,7 +398,7 @@ class Pod:
         run.succeeded = run.succeeded or ended.code == 0
         if ended.error is not None:
             on_lines([f"did not start: {ended.error}"])
-        self._events.changed()
+        self._announce_change()
         return ended
 
     def _exit_to_report(self, previous_exit: Exit | None, ended: Exit) -> Exit:
@@ -419,7 +437,7 @@ class Pod:
         def on_ready(ready: bool) -> None:  # noqa: FBT001 - a callback
             run.ready = ready
             self._release_if_ready()
-            self._events.changed()
+            self._announce_change()
 
         def say(text: str) -> None:
             self._events.say(f"pod {self.label}: container {run.container.name} {text}")
@@ -485,7 +503,7 @@ class Pod:
         self._events.say(f"pod {self.label}: container {run.container.name} has ended ({run.exit}): restarting {when}")
         run.restarts += 1
         run.phase = "backoff"
-        self._events.changed()
+        self._announce_change()
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._stopping.wait(), delay_ms / 1000)
         return not self.stopping
@@ -508,6 +526,11 @@ class Pod:
         exits = [self.containers[app.name].exit for app in self.spec.apps]
         return all(ended is not None and ended.code == 0 for ended in exits)
 
+    def _announce_change(self) -> None:
+        self._changed.set()  # ends the present waits of `until`
+        self._changed.clear()
+        self._events.changed()
+
     def _set_phase(self, phase: str) -> None:
         self.phase = phase
-        self._events.changed()
+        self._announce_change()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from koncli.local.pods.pod import FAILED, STOPPED, SUCCEEDED, back_off_ms
@@ -178,6 +179,8 @@ class JobProgress:
     failed_indexes: set[int] = field(default_factory=set)
     _failures: Counter[int] = field(default_factory=Counter)
     """Failures by index, with `backoffLimitPerIndex`."""
+    _first_open: int = 0
+    """All indexes below this one have succeeded or failed for good."""
     _reason: str = ""
     """Set once a `FailJob` rule has failed the Job, whatever the counts are."""
 
@@ -226,9 +229,15 @@ class JobProgress:
         if not self.spec.indexed:
             missing = self.spec.completions - self.succeeded - len(active)
             return [None] * max(0, min(free_slots, missing))
-        excluded = {*self.done_indexes, *self.failed_indexes, *active, *delayed}
-        startable = [index for index in range(self.spec.completions) if index not in excluded]
-        return list(startable[: max(0, free_slots)])
+        while self._first_open in self.done_indexes or self._first_open in self.failed_indexes:
+            self._first_open += 1
+        busy = {*active, *delayed}
+        startable = (
+            index
+            for index in range(self._first_open, self.spec.completions)
+            if index not in busy and index not in self.done_indexes and index not in self.failed_indexes
+        )
+        return list(islice(startable, max(0, free_slots)))
 
     def verdict(self, active: int, restarts: int = 0) -> tuple[str, str] | None:
         """Return the Job's phase (`Complete` or `Failed`) and its reason, or None while it goes on.
@@ -327,6 +336,7 @@ class Job(PodOwner):
             # A pod that was told to end may exit with 0 without having done its work.
             success = pod.phase == SUCCEEDED and not pod.interrupted
             remark = self._progress.record(success=success, index=pod.identity.index, exits=pod.exits())
+            self.on_change()
             if self._progress.has_matched_fail_job:
                 self._fatal_pod = self._fatal_pod or pod
             if not success and not self._stopping:

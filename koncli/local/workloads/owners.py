@@ -108,6 +108,8 @@ class PodOwner(abc.ABC):
         self.started: float | None = None
         """When it started, in monotonic seconds like `ended`."""
         self.ended: float | None = None
+        self.on_change: Callable[[], None] = lambda: None
+        """Called when its phase or its count of ended pods changes."""
         self._tasks = PodTasks(run_pod)
         self._say = say
         self._stopping = False
@@ -122,6 +124,7 @@ class PodOwner(abc.ABC):
         self.started = time.monotonic()
         try:
             self.phase, self.reason = await self._manage_pods()
+            self.on_change()
             await self._tasks.stop(f"{self.reference} has ended")
         finally:
             self.ended = time.monotonic()
