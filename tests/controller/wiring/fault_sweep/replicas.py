@@ -17,6 +17,7 @@ from konductor_core.controller.observability.stalls import StallDetector
 from konductor_core.controller.pods.reporting.obstacles import refused_workloads
 from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod, Resource
 from konductor_core.controller.work_queue import WORK_TIMEOUT_SECONDS
+from konductor_core.drivers.pipelines import Pipeline
 from konductor_core.errors import Unavailable
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.kube_client import ApiError, ApiUnavailable
@@ -182,7 +183,8 @@ class Replicas:
         raise Unavailable("Redis did not answer")
 
     def _call_redis(self, step, *arguments):
-        action = step.args[0] if isinstance(step, Command) else step.function.split("_", 2)[2]
+        first = next(iter(step.unanswered.values())) if isinstance(step, Pipeline) else step
+        action = first.args[0] if isinstance(first, Command) else first.function.split("_", 2)[2]
         if not self._meets_fault(self._caller, action):
             return self._call_and_publish(step, *arguments)
         if self._fault.takes_effect:
