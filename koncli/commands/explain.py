@@ -78,11 +78,11 @@ def _explain(app: App, subject: str | None) -> Explanation | Overview:
     from koncli.cluster.awaited_pods import PodReader
     from koncli.cluster.workloads import is_workload
     from konductor_core.explain.live import explanation, overview
-    from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
+    from konductor_core.flows.reading.namespace_snapshots import OBJECTS_EXPLAINED, read_with_hosts
 
     client = app.client()
     # Read the namespace, and the hosts: the other namespaces whose locks it uses. Then add the awaited pods.
-    snapshot = client.driver.run(read_with_hosts(client.namespace, subject or ""))
+    snapshot = client.driver.run(read_with_hosts(client.namespace, subject or "", max_objects=OBJECTS_EXPLAINED))
     snapshot = PodReader(app.cluster).add_pods(snapshot)
     if subject is None:
         return overview.overview(snapshot)

@@ -497,6 +497,10 @@ def _not_found(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
             f"{ref.id} does not exist in namespace {graph.namespace}, and nothing waits for it",
             hint=hint,
         )
+    if graph.unread:
+        text = f"{quoted(what)} is not among the holders, waiters and arrivals that were read in {graph.namespace}"
+        advice = f"{graph.unread} objects or keys were not read: explain the one that it uses, as KIND/NAME[/KEY]"
+        return NotFound(text, hint=f"{advice}; or {hint}" if guess else advice)
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
     if guess:
         return NotFound(text, hint=hint)

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from konductor_core.values.origins import Origin
 
 __all__ = [
+    "OBJECTS_EXPLAINED",
     "OBJECTS_READ",
     "NamespaceSnapshot",
     "WaitNotes",
@@ -63,6 +64,9 @@ __all__ = [
 
 OBJECTS_READ: Final = 2_000
 """The limit of objects that are read. `NamespaceSnapshot.unread` counts the others."""
+
+OBJECTS_EXPLAINED: Final = 10_000
+"""The limit of objects for a user who asks once. The controller reads all namespaces again and again, and so fewer."""
 
 WAITERS_READ: Final = 1_000
 """The limit of waiters that are read of each object."""
@@ -147,13 +151,16 @@ def read_namespace_snapshot(
     `first` is read before all others, so that no limit leaves it out. `guest_locks` are the locks that the failed
     participants of a guest acquire.
     """
-    snapshot = yield from _read_objects(namespace, first)
+    snapshot = yield from _read_objects(namespace, first, OBJECTS_READ)
     return (yield from _complete_namespace(snapshot, guest_locks))
 
 
-def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
-    """Read a namespace and its hosts. If `what` names an object, that is read first. Raises `Unavailable`."""
-    snapshot = yield from _read_objects(namespace, named_object(what, namespace))
+def read_with_hosts(namespace: str, what: str = "", *, max_objects: int = OBJECTS_READ) -> Flow[NamespaceSnapshot]:
+    """Read a namespace and its hosts. If `what` names an object, that is read first. Raises `Unavailable`.
+
+    `max_objects` limits the objects that are read of the namespace itself.
+    """
+    snapshot = yield from _read_objects(namespace, named_object(what, namespace), max_objects)
     return (yield from complete(snapshot, what))
 
 
@@ -176,12 +183,12 @@ def complete(snapshot: NamespaceSnapshot, what: str = "") -> Flow[NamespaceSnaps
     )
 
 
-def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnapshot]:
+def _read_objects(namespace: str, first: ObjectRef | None, max_objects: int) -> Flow[NamespaceSnapshot]:
     """Return a snapshot that has only the objects and their busy keys. `first` is read before all others."""
     kinds_and_names = yield from list_objects(namespace, None)
     if first is not None:
         kinds_and_names.sort(key=lambda kind_and_name: kind_and_name != (first.kind, first.name))
-    refs = [ObjectRef(kind, namespace, name) for kind, name in kinds_and_names[:OBJECTS_READ]]
+    refs = [ObjectRef(kind, namespace, name) for kind, name in kinds_and_names[:max_objects]]
     named_keys = {first.parent: first.key} if first else {}
     # An object may have been deleted since it was listed.
     readings = yield from gather(or_none(read_object(ref, named_keys.get(ref, "")), NotFound) for ref in refs)
@@ -193,7 +200,7 @@ def _read_objects(namespace: str, first: ObjectRef | None) -> Flow[NamespaceSnap
         if busy_key_count:
             busy_keys[ref] = busy_key_count
     unread_keys = unread_keys_of(busy_keys)
-    unread = max(0, len(kinds_and_names) - OBJECTS_READ) + sum(unread_keys.values())
+    unread = max(0, len(kinds_and_names) - max_objects) + sum(unread_keys.values())
     return NamespaceSnapshot(namespace, tuple(statuses), unread=unread, unread_keys=unread_keys, busy_keys=busy_keys)
 
 

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.overview import Overview
     from konductor_core.flows.acquisition.permits import LeaseState
     from konductor_core.flows.protocol.steps import Notify
+    from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.handles._async.base import AsyncHandle
     from konductor_core.handles._async.latches import AsyncBarrier, AsyncGate, AsyncWaitGroup
     from konductor_core.handles._async.leases import AsyncLeases
@@ -231,13 +232,13 @@ class AsyncKonductor:
     async def explain(self, what: str) -> Explanation:
         """Explain why a request waits. `what` is an object like `semaphore/x`, or the name of a pod or holder.
 
-        The result's `to_dict()` is the JSON of `koncli explain`. Reads at most 2,000 objects of the namespace. Raises
+        The result's `to_dict()` is the JSON of `koncli explain`. Reads at most 10,000 objects of the namespace. Raises
         `NotFound` for a name under which nothing is held, awaited or has arrived. Also looks in the namespaces that
         are shared with this one.
         """
         from konductor_core.explain.live.explanation import explain
 
-        return explain(await self.driver.run(flows.namespace_snapshots.read_with_hosts(self.namespace, what)), what)
+        return explain(await self._read_namespace(what), what)
 
     async def stuck(self) -> Overview:
         """Return everything in the namespace that waits, the worst first, with deadlocks on top.
@@ -246,7 +247,13 @@ class AsyncKonductor:
         """
         from konductor_core.explain.live.overview import overview
 
-        return overview(await self.driver.run(flows.namespace_snapshots.read_with_hosts(self.namespace)))
+        return overview(await self._read_namespace())
+
+    async def _read_namespace(self, what: str = "") -> NamespaceSnapshot:
+        reading = flows.namespace_snapshots
+        return await self.driver.run(
+            reading.read_with_hosts(self.namespace, what, max_objects=reading.OBJECTS_EXPLAINED)
+        )
 
     async def close(self) -> None:
         """Close all connections. Leases are not renewed any more, and failed releases are not retried."""

@@ -201,7 +201,7 @@ def test_objects_beyond_the_limit_are_counted_but_the_subject_is_always_read(
 ) -> None:
     for name in "abc":
         cli.k.mutex(name).define()
-    monkeypatch.setattr(namespace_snapshots, "OBJECTS_READ", 1)
+    monkeypatch.setattr(namespace_snapshots, "OBJECTS_EXPLAINED", 1)
     found = cli.k.explain("mutex/c")
     assert (found.unread, found.summary) == (2, "mutex/c: it is unlocked")
 

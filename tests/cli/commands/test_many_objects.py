@@ -8,10 +8,14 @@ from koncli.screen.board import Board
 from koncli.ui.histories import Histories
 from koncli.ui.lookups import Lookups
 from konductor_core.client import Konductor
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.opening.definitions import Definition, define_all
 from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
+from konductor_core.models import MutexSpec
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.process import Owner
 from tests.support.proxy import Proxy
 
 pytestmark = pytest.mark.extended
@@ -161,3 +165,20 @@ def test_the_feeds_of_top_and_the_web_ui_take_few_round_trips(cli, proxy):
 
 def test_doctor_tries_its_commands_in_few_round_trips(far):
     assert "may do all that Konductor does" in far("doctor").out
+
+
+def test_explain_finds_the_head_of_a_chain_of_5000(cli, valkey_server):
+    def request(holder, number):
+        keys = ObjectKeys("etl", Kind.MUTEX, f"m{number}")
+        return AcquireRequest((keys,), (1,), holder, ttl_ms=3_600_000, owner=Owner()).call("wait")
+
+    numbers = range(5_000)
+    definitions = [Definition(ObjectRef(Kind.MUTEX, "etl", f"m{number}"), MutexSpec()) for number in numbers]
+    cli.k.driver.run(define_all(definitions, "cli"))
+    calls = [request(f"w{number + is_waiter}", number) for is_waiter in (False, True) for number in numbers]
+    with valkey_server.client() as client, client.pipeline(transaction=False) as pipeline:
+        for call in calls:
+            pipeline.execute_command(*call.words)
+        pipeline.execute()
+    found = cli.ok("explain", "w5000", "-o", "json").json
+    assert (found["causes"][0]["text"].partition(" for ")[0], found["unread"]) == ("w0 has held mutex/m0", 0)

@@ -12,6 +12,7 @@ from koncli.ui.state import State
 from koncli.ui.views import holder, objects, pipeline
 from koncli.ui.views import overview as overview_page
 from konductor_core.conditions.wait_for import Unmet
+from konductor_core.errors import NotFound
 from konductor_core.explain.live.chain import LINKS_MOST
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
@@ -101,3 +102,9 @@ def test_the_web_ui_has_pages_for_a_long_chain(shape, length):
     assert pipeline.view(state, {}, (), {})
     for status in state.snapshot.statuses[-1:]:
         assert objects.view(state, status.ref, None)
+
+
+def test_a_name_is_not_called_unknown_while_objects_were_not_read():
+    with pytest.raises(NotFound, match="not among the holders, waiters and arrivals that were read") as raised:
+        explain(replace(locks(2), unread=7), "w9")
+    assert raised.value.hint.startswith("7 objects or keys were not read")
