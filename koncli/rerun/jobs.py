@@ -160,6 +160,11 @@ class PipelineJob(KubeJob):
             if condition.value is None:
                 self.annotated_waits.add(ref)
 
+    @property
+    def has_selector(self) -> bool:
+        """Whether its `wait-for` selects Jobs by their labels."""
+        return any(isinstance(condition, JobSelector) for condition in self.job_conditions)
+
     def has_selector_for(self, job: PipelineJob, *states: str) -> bool:
         """Return whether a selector of its `wait-for` waits for another Job to be in one of these states."""
         if job is self or not is_of_run(job.run, self.run, is_selected=True):
@@ -174,7 +179,7 @@ class PipelineJob(KubeJob):
 
     def resolve_selectors(self, jobs: Iterable[PipelineJob]) -> None:
         """Add those of the Jobs whose success its selectors need to its `awaited_jobs`."""
-        if self.job_conditions:
+        if self.has_selector:
             self.awaited_jobs |= {job.name for job in jobs if self.has_selector_for(job, "Complete")}
 
     @classmethod

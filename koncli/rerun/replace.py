@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from koncli.rerun.api import Forbidden, Rejected
+from koncli.rerun.order import creation_order
 from koncli.rerun.ownership import with_job, without_owners
 from koncli.rerun.saved import SavedJob
 from koncli.rerun.state import keys_of
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from koncli.rerun.api import KubernetesApi
-    from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.plan import Plan
     from koncli.rerun.preflight import Replacement
     from koncli.rerun.saved import SavedJobs
@@ -103,7 +103,7 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacemen
     """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
     # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
     steps = sorted(steps, key=lambda step: not step.job.uid)
-    steps = _awaited_first(steps)
+    steps = [steps[position] for position in creation_order([step.job for step in steps])]
     uids = []
     for step in steps:
         with _naming_refusal(step, "cannot be created"):
@@ -124,26 +124,3 @@ def _naming_refusal(step: Replacement, problem: str) -> Iterator[None]:
         yield
     except (Forbidden, Rejected) as error:
         raise type(error)(f"job/{step.job.name} {problem}: {error.message}", hint=error.hint) from None
-
-
-def _awaited_first(steps: Sequence[Replacement]) -> list[Replacement]:
-    """Put each Job after those that its `wait-for` names or selects, and after those that arrive where it waits.
-
-    A selector would not wait for a Job that does not exist yet, and the controller may remember the success of a
-    deleted Job until its successor exists.
-    """
-    ordered: list[Replacement] = []
-    while steps:
-        jobs = [step.job for step in steps]
-        is_late = [any(job.comes_after(other) or _waits_for_arrival(job, other) for other in jobs) for job in jobs]
-        if all(is_late):  # Jobs that meet at a barrier may be created in any order
-            is_late = [any(job.comes_after(other) for other in jobs) for job in jobs]
-        if all(is_late):  # each of them awaits another one, so no order is right
-            return [*ordered, *steps]
-        ordered += [step for step, late in zip(steps, is_late, strict=True) if not late]
-        steps = [step for step, late in zip(steps, is_late, strict=True) if late]
-    return ordered
-
-
-def _waits_for_arrival(job: PipelineJob, other: PipelineJob) -> bool:
-    return job is not other and not job.waits.isdisjoint(other.arrives)
