@@ -103,11 +103,13 @@ def _matching(app: App, target: ObjectRef, matches: Matcher) -> list[ObjectRef]:
 
 def load(app: App, files: Iterable[str]) -> list[Manifest]:
     """Return the manifests of the files. Raises `InvalidInput` if one is invalid, or its namespace contradicts `-n`."""
+    from konductor_core.models.document_limits import ValueBudget
     from konductor_core.models.manifests import parse_documents
 
+    budget = ValueBudget()
     manifests: list[Manifest] = []
     for source, text in read_texts(files):
-        manifests += parse_documents(text, source)
+        manifests += parse_documents(text, source, budget)
     if not manifests:
         raise InvalidInput(f"no objects in {', '.join(files)}")
     chosen_namespace = app.flags.namespace
