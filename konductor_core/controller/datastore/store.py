@@ -26,12 +26,12 @@ from konductor_core.errors import InvalidInput, NotFound, Unreadable
 from konductor_core.flows.acquisition import parked
 from konductor_core.flows.maintenance import dirty_set, namespace_markers
 from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import snapshots
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
-from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_name
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from konductor_core.models.storing import Record
     from konductor_core.settings.config import Settings
 
-__all__ = ["RedisStore", "keys_of"]
+__all__ = ["RedisStore"]
 
 log = logging.getLogger(__name__)
 
@@ -70,11 +70,6 @@ SCANNED: Final = 5_000
 """The COUNT of one SCAN."""
 POLL_INTERVAL: Final = 30.0
 """Seconds between two checks for changed objects, if Redis does not let the controller subscribe."""
-
-
-def keys_of(ref: ObjectRef) -> ObjectKeys:
-    """Return the Redis keys of an object, or of one key of a keyed object."""
-    return ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
 
 
 class RedisStore:

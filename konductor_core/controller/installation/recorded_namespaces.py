@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.flows.maintenance import namespace_markers, object_metadata
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
 

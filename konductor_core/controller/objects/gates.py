@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.conditions import evaluate as gates
 from konductor_core.conditions.cycles import CycleSearch, gates_to_open
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.opening.gates import evaluate, in_run, recheck
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.models import GateStatus
 from konductor_core.values.identity import Kind, ObjectRef

@@ -19,13 +19,14 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.controller.datastore.store import BUSY_KEYS, keys_of
+from konductor_core.controller.datastore.store import BUSY_KEYS
 from konductor_core.controller.objects.gate_verdicts import verdict_scope
 from konductor_core.controller.objects.projection import Problem, project, project_absent
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.explain.live.past_failures import is_past_failure
 from konductor_core.flows.maintenance import namespace_markers, object_metadata
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import Conflict, Forbidden, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus

@@ -20,7 +20,6 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.gate_verdicts import restorable_status
 from konductor_core.controller.objects.recovered_state import recover, recover_keyed, superseded_participants
 from konductor_core.controller.objects.unlisted_holders import (
@@ -34,6 +33,7 @@ from konductor_core.controller.observability.faults import describe
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.maintenance import namespace_markers, object_metadata, pod_arrivals
 from konductor_core.flows.maintenance import restore as recovery
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.models import GateSpec, LockSpec, Pause, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL

@@ -19,11 +19,11 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import pauses
 from konductor_core.flows.acquisition.binding import SHORTEST_GRACE
 from konductor_core.flows.maintenance import restore as recovery
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiError
 from konductor_core.rules.lifecycle.placeholders import (
     holder_names,

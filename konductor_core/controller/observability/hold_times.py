@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Final
 
 from prometheus_client.core import HistogramMetricFamily
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.errors import Unreadable
 from konductor_core.explain.past.leases import LeaseLog
 from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.flows.reading.lease_events import EVENTS_READ
 from konductor_core.models import PermitStatus, SemaphoreStatus
 

@@ -26,13 +26,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NamesTaken, NoRights
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.tenants.guests import Access, GuestAccessManager
 from konductor_core.controller.watches.cluster_cache import Table, moment_ms
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Owned, Unavailable
 from konductor_core.flows.maintenance import namespace_markers, object_metadata
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Forbidden, ObjectMissing, Scope
 from konductor_core.pods.annotations import (
     CA_KEY,

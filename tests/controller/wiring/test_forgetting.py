@@ -5,10 +5,10 @@ import types
 
 import pytest
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing.known_pods import NOTE_REFRESH_S
 from konductor_core.controller.pods.reporting.long_waits import INTERVAL
 from konductor_core.controller.watches.cluster_cache import Namespace
+from konductor_core.flows.protocol.objects import keys_of
 from tests.controller.wiring.bound import EXITED, GATED, READY, RUNNING, S, leading
 from tests.controller.wiring.replica import SOON, M, Replica, _without_sockets
 from tests.controller.wiring.waiting.shop import set_job

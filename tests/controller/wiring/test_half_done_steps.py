@@ -7,10 +7,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.tenants.tenancy import USERS_INTERVAL
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import namespace_markers
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiUnavailable
 from tests.controller.wiring.replica import Replica, _without_sockets
 from tests.controller.wiring.world import ref

@@ -9,8 +9,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from konductor_core.controller.datastore import history
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.events import BURST, EMIT_TIMEOUT_SECONDS, REFILL
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiUnavailable, Forbidden, Invalid
 from tests.controller.wiring.bound import S, leading
 from tests.controller.wiring.replica import SOON, _without_sockets

@@ -10,6 +10,7 @@ from konductor_core.controller.pods.arrivals import counting
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import installation, namespace_markers, pod_notes, reclaiming
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.models import MutexSpec
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.installation import InstallationMarker
@@ -86,7 +87,7 @@ async def test_holds_keep_all_their_keys_between_pods_and_end_with_their_own_run
     runs = {"a": "r1", "b": "r1", "c": "r2", "d": "r3"}
     for key, run in runs.items():
         lease = world.hold(f"{M}/{key}", f"barrier/b/{run}", pod=key, ttl_ms=12_000, is_hold=True)
-        world.k.driver.run(permits.release(store.keys_of(ref(f"{M}/{key}")), lease.holder, member=lease.member))
+        world.k.driver.run(permits.release(keys_of(ref(f"{M}/{key}")), lease.holder, member=lease.member))
     await replica.notice(M)
     await world.wait(12)
     assert all(world.holders(f"{M}/{key}") for key in runs)
@@ -216,7 +217,7 @@ async def test_the_lease_of_a_hold_is_never_back_at_a_key_without_its_record(wor
             record = world.k.driver.run(holds.read_hold(keys, "barrier/b"))
             seen.add(tuple(step.name for step in record.steps))
 
-    replica, keys, seen = await Replica(world).lead(), store.keys_of(ref(f"{M}/a")), set()
+    replica, keys, seen = await Replica(world).lead(), keys_of(ref(f"{M}/a")), set()
     await replica.apply("barrier/b", expected=1, timeout="1h")
     await replica.apply(M, keyed=True)
     world.hold(f"{M}/a", "barrier/b", pod="p", is_hold=True, role=PodRole("deploy", "deploy"))

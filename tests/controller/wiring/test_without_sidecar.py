@@ -2,10 +2,10 @@
 
 import pytest
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.stopping.start_timeout import RECHECK_INTERVAL_S
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
 from konductor_core.flows.maintenance import reclaiming
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp

@@ -21,7 +21,7 @@ from unittest.mock import AsyncMock, Mock
 import fakeredis
 
 from konductor_core import Konductor
-from konductor_core.controller.datastore.store import RedisStore, keys_of
+from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.faults import ErrorReporter
@@ -34,6 +34,7 @@ from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import namespace_markers
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
 from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
 from konductor_core.values.durations import HOUR, rfc3339

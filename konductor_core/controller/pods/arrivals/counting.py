@@ -28,7 +28,6 @@ from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.arrivals import attempt_cache as attempt_cache_module
 from konductor_core.controller.pods.arrivals.epochs import EpochCache
 from konductor_core.controller.work_queue import object_queue
@@ -36,6 +35,7 @@ from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.live.statuses import failures
 from konductor_core.flows.maintenance import gated_waiters, object_metadata, pod_arrivals
 from konductor_core.flows.opening import barriers
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiError
 from konductor_core.models import BarrierStatus, Failure, WaitGroupStatus
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET

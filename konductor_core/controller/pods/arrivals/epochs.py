@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.values.durations import SECOND
 from konductor_core.values.kube_objects import KubeObject
 

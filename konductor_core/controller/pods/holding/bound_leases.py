@@ -10,8 +10,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.flows.acquisition.binding import SHORTEST_GRACE
+from konductor_core.flows.protocol.objects import keys_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

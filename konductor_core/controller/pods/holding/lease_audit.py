@@ -16,13 +16,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holding.lost_leases import cause_of
 from konductor_core.controller.pods.releasing.reclaim import ALL_HOLDERS
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss
 from konductor_core.flows.maintenance import namespace_markers, reclaiming
 from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.models import PermitStatus, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.rules.lifecycle.placeholders import holder_names

@@ -18,10 +18,10 @@ from collections import defaultdict
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import binding
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.rules.lifecycle.placeholders import holder_names, may_need_leases, placeholder_name
 from konductor_core.values.process import Owner
 

@@ -14,10 +14,10 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.evaluate import may_look, reference_of
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.maintenance import object_metadata
 from konductor_core.flows.opening.gates import OPENING
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:

@@ -24,7 +24,6 @@ from dataclasses import replace
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing.known_pods import KnownPods
 from konductor_core.controller.pods.releasing.lease_index import LeaseIndex, LeaseOrRequest, is_complete
 from konductor_core.controller.watches.cluster_cache import Pod
@@ -33,6 +32,7 @@ from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.binding import SHORTEST_GRACE, release_early
 from konductor_core.flows.maintenance import presence, reclaiming
 from konductor_core.flows.maintenance.restore import release_placeholder
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.rules.lifecycle.placeholders import holder_names, placeholder_name, works_under_leases

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import gated_waiters
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import BarrierStatus
 from konductor_core.rules.arrivals.attempts import Attempt

@@ -24,7 +24,6 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.reporting.obstacles.denials import RefusedStep, remedy_for
 from konductor_core.controller.pods.stopping.start_timeout import judge_with_events
 from konductor_core.controller.work_queue import WorkQueue
@@ -39,6 +38,7 @@ from konductor_core.errors import (
 )
 from konductor_core.flows.acquisition import binding, parked
 from konductor_core.flows.acquisition.refusals import evicted
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.plan import Custody
 from konductor_core.rules.lifecycle.decisions import FailedStart

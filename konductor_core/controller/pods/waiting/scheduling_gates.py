@@ -30,7 +30,6 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.pods.reporting.obstacles.denials import DenialTracker, RefusedStep, remedy_for
 from konductor_core.controller.pods.stopping.stopping import fail_gated_pod
@@ -39,6 +38,7 @@ from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Denied, InvalidInput, Unreadable
 from konductor_core.flows.maintenance import gated_waiters
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.kube_client import ApiError, Conflict, ObjectMissing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED

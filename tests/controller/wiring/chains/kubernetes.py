@@ -5,11 +5,10 @@ from collections import Counter
 from contextlib import suppress
 from datetime import datetime
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.errors import Failed, WaitTimeout
 from konductor_core.flows.maintenance import gated_waiters
-from konductor_core.flows.protocol.objects import resolve
+from konductor_core.flows.protocol.objects import keys_of, resolve
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef

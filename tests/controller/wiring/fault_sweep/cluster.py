@@ -4,9 +4,9 @@ import asyncio
 from contextlib import suppress
 
 from konductor_core import LeaseLost, WouldBlock
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.watches.cluster_cache import Pod
 from konductor_core.flows.acquisition import permits
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.pods.annotations import SCHEDULING_GATE, STOPPED
 from konductor_core.pods.plan import Custody
 from konductor_core.values.durations import HOUR

@@ -3,12 +3,12 @@
 import pytest
 
 from konductor_core import LeaseLost
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
 from konductor_core.controller.pods.holding.holds import API_TIMEOUT_S, RETRY_DELAY_S, HoldManager
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import namespace_markers
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.storage import keys
 from konductor_core.values.holds import job_holder

@@ -2,11 +2,11 @@
 
 import pytest
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holding.lease_audit import RESTORE_RETRY_S, STATUS_DELAY_S, LeaseAuditor
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.flows.maintenance import namespace_markers
+from konductor_core.flows.protocol.objects import keys_of
 from tests.controller.wiring.world import DELETING, containers, ref
 
 pytestmark = pytest.mark.skipping_loop

@@ -3,9 +3,9 @@
 import pytest
 
 from konductor_core import WouldBlock
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holding.lease_guard import MISSING_INTERVAL_S, LeaseGuard
 from konductor_core.flows.acquisition import parked, permits
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.pods.annotations import ACQUIRER, KEEPER, RELEASER
 from konductor_core.values.process import Owner
 from tests.controller.wiring.replica import M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture

@@ -2,12 +2,12 @@
 
 import pytest
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.releasing import reclaim
 from konductor_core.controller.pods.releasing.known_pods import NOTE_REFRESH_S, REMEMBER_FOR_S
 from konductor_core.controller.pods.releasing.reclaim import SETTLE, SWEEP_INTERVAL, LeaseReclaimer
 from konductor_core.flows.acquisition import binding, parked
 from konductor_core.flows.maintenance import pod_notes, presence
+from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.storage import keys
 from konductor_core.values.process import Owner
 from tests.controller.wiring.world import DELETING, OURS, containers, pod_key, ref
