@@ -47,7 +47,7 @@ files_option = click.option(
 @files_option
 @click.pass_obj
 def apply(app: App, files: tuple[str, ...]) -> None:
-    """Create or update the objects of manifests. Nothing is written if any manifest is invalid."""
+    """Create or update the objects of manifests. Nothing is written if any manifest is malformed."""
     if not files:
         raise InvalidInput("nothing to apply", hint="koncli apply -f FILE, a directory, or - for stdin")
     from konductor_core.flows.opening.definitions import Definition, define_all

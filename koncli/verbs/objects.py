@@ -16,7 +16,7 @@ from koncli.output.failures import report_errors
 from koncli.output.key_lists import last_line, tell_cuts
 from koncli.output.views import view_of
 from koncli.verbs.batches import find, run_all, run_each
-from konductor_core.errors import KonductorError, NotFound, one_line
+from konductor_core.errors import KonductorError, NotFound, Unreadable, one_line
 from konductor_core.flows.protocol import objects
 from konductor_core.flows.protocol.gathering import gather_outcomes
 from konductor_core.flows.reading.key_lists import read_key_list
@@ -230,11 +230,18 @@ def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: boo
     show_actions(app, refs, run_each(app, refs, delete))
 
 
+def _with_object_named(ref: ObjectRef, action: Outcome[str]) -> Outcome[str]:
+    """Return the outcome of an action, with the object's name in an error about a Redis key of the wrong type."""
+    if isinstance(action, Unreadable) and ref.id not in action.message:
+        return Unreadable(f"{ref.id}: {action.message}", hint=action.hint)
+    return action
+
+
 def show_actions(app: App, refs: Sequence[ObjectRef], actions: Sequence[Outcome[str]]) -> None:
     """Print the action on each object, as a line each or one JSON list. Exit with the code of the first error."""
     done = [(ref, action) for ref, action in zip(refs, actions, strict=True) if isinstance(action, str)]
     try:
-        exit_code = report_errors(app.out, actions)
+        exit_code = report_errors(app.out, map(_with_object_named, refs, actions, strict=True))
     finally:
         app.out.show(
             lambda: [{**ref.to_dict(), "action": action} for ref, action in done],

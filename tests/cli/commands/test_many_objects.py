@@ -182,3 +182,13 @@ def test_explain_finds_the_head_of_a_chain_of_5000(cli, valkey_server):
         pipeline.execute()
     found = cli.ok("explain", "w5000", "-o", "json").json
     assert (found["causes"][0]["text"].partition(" for ")[0], found["unread"]) == ("w0 has held mutex/m0", 0)
+
+
+def test_apply_names_each_object_that_redis_cannot_hold(cli, valkey_server):
+    with valkey_server.client() as client:
+        for name in "bc":
+            client.set(ObjectKeys("etl", Kind.MUTEX, name).meta, "something else")
+    manifests = [f"apiVersion: konductor.io/v1\nkind: Mutex\nmetadata: {{name: {name}}}\n" for name in "abcd"]
+    result = cli("apply", "-f", "-", stdin="---\n".join(manifests))
+    assert (result.code, result.out) == (1, "mutex/a created\nmutex/d created\n")
+    assert [line.split(": ")[1] for line in result.err.splitlines()] == ["mutex/b", "mutex/c"]
