@@ -11,7 +11,7 @@ in files still count.
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -20,6 +20,7 @@ import click
 from koncli.arguments.parameters import timeout_option
 from koncli.arguments.usage import Command
 from koncli.output.formats import message
+from koncli.terminated import TerminatedError
 from konductor_core.errors import Denied, InvalidInput, NotFound, quoted
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.holds import HoldEnd
@@ -27,7 +28,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_name
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from koncli.app import App
     from koncli.rerun.jobs import PipelineJob
@@ -139,11 +140,12 @@ def rerun(
         # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
         has_work = _has_work(plan, steps)
         if not dry_run:
-            if has_work:
-                chosen_names = [job.name for job in chosen]
-                replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
-                replace.reopen(client, plan, timeout)
-            replace.create_jobs(api, saved, steps)
+            with _advice_after_signal():
+                if has_work:
+                    chosen_names = [job.name for job in chosen]
+                    replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
+                    replace.reopen(client, plan, timeout)
+                replace.create_jobs(api, saved, steps)
             for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
                 saved.remove(job)
 
@@ -163,6 +165,16 @@ def _explain_left_jobs(plan: Plan, state: ClusterState, named: _Subject, chosen:
     if names_job and named.name not in state.jobs:
         plan.left.setdefault(named.name, "is gone" if chosen else "is gone, and its work has arrived")
     plan.left |= {job: reason for job, reason in state.not_rerunnable.items() if job in plan.left}
+
+
+@contextmanager
+def _advice_after_signal() -> Iterator[None]:
+    """Say how to finish the rerun if Ctrl-C or SIGTERM ends the block."""
+    try:
+        yield
+    except KeyboardInterrupt, TerminatedError:
+        message("the rerun is unfinished, and Jobs may be missing: repeat the same command to finish it")
+        raise
 
 
 def _has_work(plan: Plan, steps: Sequence[Replacement]) -> bool:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from koncli.terminated import TerminatedError
 from konductor_core.errors import Denied, InvalidInput, KonductorError, NotFound, Unavailable
 from konductor_core.pods.annotations import COORDINATED_LABEL, DONE_INDEXES
 from konductor_core.rules.schedules import SCHEDULED
@@ -361,3 +362,16 @@ def test_a_failure_that_is_reported_after_its_rerun_fails_nothing(cluster):
     cluster.rerun("job/quick")
     report(cluster.k, "barrier/eager", failed())
     assert cluster.k.barrier("eager").status().phase == "Waiting"
+
+
+@pytest.mark.parametrize("signal", [KeyboardInterrupt(), TerminatedError(15)], ids=["SIGINT", "SIGTERM"])
+def test_a_rerun_that_a_signal_ends_says_how_to_finish_it(cluster, monkeypatch, capsys, signal):
+    def interrupt(*_):
+        raise signal
+
+    with monkeypatch.context() as patch:
+        patch.setattr("koncli.rerun.replace.create_jobs", interrupt)
+        with pytest.raises(type(signal)):
+            cluster.rerun("job/extract")
+    assert "repeat the same command" in capsys.readouterr().err
+    assert cluster.rerun("job/extract") == ["extract", "report", "transform"]
