@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_d22aeb4539"
+NAME: Final = "konductor_73a100e417"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

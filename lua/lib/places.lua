@@ -75,7 +75,7 @@ local function enter_queue(object, request, permits)
   local holder = entry_of(object, request)
   call('ZADD', object.queue, order_of(request), holder)
   call('ZADD', object.ageing, text(request.aged), holder) -- from then on, it goes ahead of all priorities
-  object.head = object.waiters == 0 and holder or nil -- behind or ahead of other waiters, it must be read again
+  object.head = nil -- it must be read again
   object.promoted = object.promoted and request.aged > NOW -- if the request has aged already, `promote` must run again
   mark_waiter(object, request)
   shares.note_waiter(object, holder)
