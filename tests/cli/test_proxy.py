@@ -21,6 +21,9 @@ class Api(BaseHTTPRequestHandler):
     """Notes each request, and takes the first of the server's `answers`: a status, a body and headers."""
 
     def answer(self):
+        if "/version?" in self.path:  # Google's kubectl asks that at its start, to choose among its versions
+            self.send_error(404)
+            return
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
         self.server.requests.append((self.command, self.path, self.headers["Content-Type"], json.loads(body or "null")))
         status, text, headers = self.server.answers.pop(0) if self.server.answers else (200, "{}", {})
