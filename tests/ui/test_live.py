@@ -11,6 +11,10 @@ import pytest
 from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
+from konductor_core.drivers.pipelines import MAX_PIPELINE_STEPS
+from konductor_core.flows.opening.definitions import Definition, define_all
+from konductor_core.models import MutexSpec
+from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.proxy import Proxy
 from tests.support.servers import free_port, until
 from tests.ui import night
@@ -223,8 +227,10 @@ def test_nothing_is_called_absent_before_all_objects_were_read(
     cli: Cli, page: Page, faults: list[str], valkey_server: Server
 ) -> None:
     with Konductor(valkey_server.url, namespace="web") as web:
-        for number in range(100):
-            web.mutex(f"m{number:02}").define()
+        # Each pipeline is a round trip, and the one with m99 comes after 70 others.
+        names = [*(f"a{number}" for number in range(70 * MAX_PIPELINE_STEPS)), "m99"]
+        definitions = [Definition(ObjectRef(Kind.MUTEX, "web", name), MutexSpec()) for name in names]
+        web.driver.run(define_all(definitions, "cli"))
         web.mutex("m99").lock(holder="worker")
     with Proxy(valkey_server) as proxy:
         served = serve(cli, KONDUCTOR_REDIS_URL=proxy.url)
