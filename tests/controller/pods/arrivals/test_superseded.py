@@ -196,10 +196,12 @@ async def test_a_job_that_is_stopped_during_a_report_is_not_judged_without_its_p
         attempt_cache, epochs, late = controller.attempt_cache, controller.arrivals._epochs, []
         put, start, has_begun, may_go_on = attempt_cache._put_pod, epochs.start, asyncio.Event(), asyncio.Event()
 
-        async def slow_start(*arguments):
-            has_begun.set()
-            await may_go_on.wait()
-            return await start(*arguments)
+        async def slow_start(place, *arguments):
+            # Only a report that has the running Job is held. A late one for another barrier is not the one under test.
+            if place.name == "b" and attempt_cache.jobs:
+                has_begun.set()
+                await may_go_on.wait()
+            return await start(place, *arguments)
 
         await quiet(stage, controller)
         monkeypatch.setattr(epochs, "start", slow_start)
