@@ -231,7 +231,7 @@ def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: boo
 
 
 def _with_object_named(ref: ObjectRef, action: Outcome[str]) -> Outcome[str]:
-    """Return the outcome of an action, with the object's name in an error about a Redis key of the wrong type."""
+    """Return the outcome of an action, with the object's name in an `Unreadable` error that lacks it."""
     if isinstance(action, Unreadable) and ref.id not in action.message:
         return Unreadable(f"{ref.id}: {action.message}", hint=action.hint)
     return action
