@@ -2,6 +2,15 @@
 
 Twenty pods start together. Each app first prints the time, and the CPU time of its pod's control group. So the figures
 include what the runtime does inside a container before its program starts, but not the kubelet and containerd.
+
+A *floor* is a pod without Konductor that has only the costs that this design cannot avoid. The first floor has two more
+containers. The second adds a postStart hook, as the sidecar has. The last also starts Python and imports click and
+redis-py, which the sidecar needs, so compare Konductor with the last floor. The kinds of pods take turns.
+
+The three tables have the time until the median pod's app starts, a pod's CPU time beyond that of a plain pod, and the
+parts of that CPU time: the sidecar (the *keeper*), the init container that waits and acquires, and the keeper's hook.
+The init container and the hook each start Python, and import next to nothing. The keeper also pays for Konductor's
+modules, the TLS connection and the calls to Redis.
 """
 
 from __future__ import annotations

@@ -1,4 +1,12 @@
-"""Sixteen processes on a semaphore of four permits: throughput, fairness, and who was turned away."""
+"""Sixteen processes on a semaphore of four permits: throughput, fairness, and who was turned away.
+
+Each permit is held for 0 or 1 ms. Jain's index of fairness is 1 if all processes get equally many permits. The row "no
+library" sends Konductor's commands over a bare connection, and so shows the most that a faster library could reach.
+
+Redis takes most of the time, because a contended permit takes three function calls: one queues the request, one grants
+the permit, and with the third the waiter confirms the grant. Without the confirmation, a dead waiter would keep the
+permit for a whole TTL.
+"""
 
 from __future__ import annotations
 

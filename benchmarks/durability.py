@@ -1,4 +1,7 @@
-"""One process acquires and releases a free permit, on servers that guard a grant in different ways."""
+"""One process acquires and releases a free permit, on servers that guard a grant in different ways.
+
+The replica is on the same machine. With `volatile-lru`, the client checks for evictions after each grant.
+"""
 
 from __future__ import annotations
 

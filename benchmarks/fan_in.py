@@ -2,6 +2,10 @@
 
 The benchmark plays the Jobs' controller, and no scheduler takes the pods, so no container runs. Bare pods are the worst
 case, because each of them needs a proof of its own.
+
+The pods select the Jobs of their run by label, and the benchmark writes the Jobs' statuses as fast as it can. Every two
+seconds, except while the controllers are replaced, another namespace gets a pod whose condition is met. A pod's
+*release* is the removal of its scheduling gate.
 """
 
 from __future__ import annotations

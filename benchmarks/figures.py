@@ -1,4 +1,7 @@
-"""The arithmetic of a report: medians, spreads, paired ratios, fairness, and whether a target was reached."""
+"""The arithmetic of a report: medians, spreads, paired ratios, fairness, and whether a target was reached.
+
+A row "A / B" is the median of the rounds' ratios, so it can differ from the ratio of the medians.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""What waiting gates cost the controller, and how soon one of them opens."""
+"""What waiting gates cost the controller, and how soon one of them opens.
+
+A thousand gates are in one namespace. The CPU time is measured without clients, and with a client that waits at each
+gate. An *opening* lasts from a resource becoming ready until its gate's client continues.
+"""
 
 from __future__ import annotations
 

@@ -5,6 +5,21 @@ replies, but not the kernel.
 
 A *pair* is one acquire and one release. Redis is counted for a pair at a free semaphore, at a key of a keyed mutex, and
 in a *hand-over*, where the release grants the permit to a queued waiter.
+
+The key has been used before. In the hand-over, the waiter queues, reads its grant and confirms it. The holder releases
+just before the waiter would block, so the count leaves out blocking and waking a connection. A key and a hand-over take
+the general path of the Redis Functions, and only a free permit has a shortcut.
+
+For a free permit, Konductor's two functions run 21 Redis commands, and redis-py's Lock runs 4. The additional commands
+store the expiry, fencing token, reply for retries and history, and notify the controller. `callgrind_annotate
+--inclusive=yes` splits Redis' count into Konductor's Lua and the costs that any function with these commands has: the
+commands, `redis.call`, reading the requests, collecting Lua's garbage, and replying. Some of the count looks up fields
+of features that the semaphore does not use. A stored summary could replace those lookups only over two releases,
+because the previous release's functions would not keep it up to date.
+
+Each case is also counted with the code of the last release. To compare with another commit, name it:
+
+    BENCHMARK_BASELINE=main python -m benchmarks --only instructions
 """
 
 from __future__ import annotations

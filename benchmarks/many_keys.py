@@ -1,4 +1,8 @@
-"""Keys without end: memory over a million ids, the longest call that reads keys, and grants beside waiting ones."""
+"""Keys without end: memory over a million ids, the longest call that reads keys, and grants beside waiting ones.
+
+A client locks and unlocks the keys of one mutex in pipelined batches of 1,000. Redis keeps the reply to each release
+for a minute, so peak memory depends on how many keys are used per minute, not on their total number.
+"""
 
 from __future__ import annotations
 

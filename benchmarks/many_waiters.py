@@ -1,4 +1,8 @@
-"""Thousands of tasks of one process at one semaphore, and the cost of that ability for a single waiter."""
+"""Thousands of tasks of one process at one semaphore, and the cost of that ability for a single waiter.
+
+The process may open 256 files, and starts all its asyncio tasks at once. Each task works for 10 ms under a semaphore of
+ten permits. Memory is the process' peak resident size, and connections are counted every 50 ms.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Server memory that a held permit takes."""
+"""Server memory that a held permit takes.
+
+Konductor is measured in two ways: as the sum of its Redis keys, and as the growth of Redis' total memory. Its holders
+have names of 40 characters, and their pod and node are recorded.
+"""
 
 from __future__ import annotations
 

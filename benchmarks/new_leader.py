@@ -1,4 +1,8 @@
-"""How late a status is while a new leader checks all objects, with the present code and with the last release."""
+"""How late a status is while a new leader checks all objects, with the present code and with the last release.
+
+A replica that becomes the leader checks every resource once. It handles changed resources and finished pods first, so
+statuses stay current meanwhile.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 One watch of the pods gives both times. The floor is the least that any controller must do: the benchmark sees that a
 plain pod is ready, and removes a scheduling gate of its own from the next pod with one request.
+
+Eleven pods start in turn under one mutex, in two rounds. The probe's period and the next pod's start are not included.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
     KUBECONFIG=… python -m benchmarks.real_cluster [--quick] [--only creation|own|foreign] [--docs]
 
 The cluster must have no Konductor, and its API server must reach this machine. A control plane without nodes is enough.
+
+The controller runs beside two webhook replicas, and the benchmark writes the pods' statuses in place of a kubelet. Most
+of the cost of an annotated pod is the API server's, which stores the injected containers.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """What running holders without a sidecar cost the controller. It is a part of `make bench-start`.
 
 One kubelet cannot run so many pods. They are on a Node without a machine, for which this module reports.
+
+The cost is the CPU time of both controller replicas over two minutes, from 30 s after the last pod's start.
 """
 
 from __future__ import annotations

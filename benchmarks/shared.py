@@ -1,4 +1,8 @@
-"""Cost of a permit in a shared namespace beside one in the pod's own, with the Redis user of the pod's namespace."""
+"""Cost of a permit in a shared namespace beside one in the pod's own, with the Redis user of the pod's namespace.
+
+To enforce `maxPerNamespace`, Redis adds up the permits of each namespace. Redis skips that work while the semaphore has
+fewer than 25 holders, and all their permits together stay within `maxPerNamespace`.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """What `wait-for` adds to a pod's start, and what waiting pods cost, under a real kubelet: `make bench-wait-for`.
 
 Each measured pod is the first of a new ReplicaSet, so its wait includes the write of a WaitRecord.
+
+Those pods wait for a complete Job and a ready Service. Then 1,000 pods wait for a missing Job and Service. Their cost
+is the CPU time of both controller replicas over two minutes, from 30 s after the last pod has got its Event `Waiting`.
 """
 
 from __future__ import annotations
