@@ -3,6 +3,10 @@
 It needs a throwaway cluster of three nodes with `redis.replicas=3`, named by KONDUCTOR_E2E_KUBECONFIG, and must run
 where that cluster's Services can be reached. Clients hold, wait and arrive all the time, as the user of a namespace.
 Each round applies one fault to the master's node, and mends it once grants have resumed.
+
+Six clients take turns at two mutexes. Another holds a third mutex while one more waits for it, and a last client keeps
+arriving at a barrier. The *pause* of a round is the longest time between two grants of a mutex. `--fault NAME BREAK
+MEND` adds a fault: one shell command that kills or cuts off the master's node, and one that brings it back.
 """
 
 from __future__ import annotations
@@ -14,6 +18,7 @@ import os
 import secrets
 import subprocess
 import sys
+import textwrap
 import threading
 from base64 import b64decode
 from collections import defaultdict
@@ -206,7 +211,7 @@ def main() -> int:
         lines, verdict, is_clean = measure(namespace, given.fault, given.rounds)
     finally:
         kubectl("delete", "namespace", namespace.name, "--wait=false")
-    text = f"{load}\n\n{report.table(lines)}\n\n{verdict}"
+    text = f"{load}\n\n{report.table(lines)}\n\n{textwrap.fill(verdict, width=100)}"
     print(text)
     if given.docs:
         report.insert("failover", text)

@@ -5,6 +5,8 @@
 A process of another namespace connects, acquires a permit and releases it, again and again. Meanwhile the hostile one
 does its worst with the Redis user that it has. The longest time in which the first succeeded not once is the cost.
 Redis has the settings of the chart. It, the controller and both namespaces share this machine.
+
+Redis allows at most 1,000 connections, and no network policy protects it.
 """
 
 from __future__ import annotations
@@ -202,6 +204,8 @@ def main() -> int:
     parser.add_argument("--only", choices=ATTACKS, help="run this attack")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     arguments = parser.parse_args()
+    if arguments.docs and arguments.only:
+        parser.error("--docs replaces the whole table: leave out --only")
     rows = [
         "| one namespace | longest outage of others | longest status delay | disabled after |",
         "|---|---:|---:|---:|",

@@ -1,4 +1,14 @@
-"""The results as Markdown, for the terminal and for docs/performance.md."""
+"""The results as Markdown, for the terminal and for docs/performance.md.
+
+A benchmark updates three kinds of places on the page, which are marked with its name:
+
+    <!-- NAME --> to <!-- end -->             its machine, and those rows of its table that stand there
+    | ... <!-- NAME --> | what | ... |        one row of its table, among the main figures
+    | ... | <!-- NAME: machine --> ... |      the machine of those main figures
+
+"Load" is the machine's load average. A benchmark on a cluster notes it just after the images were built and the cluster
+was started.
+"""
 
 from __future__ import annotations
 
@@ -62,31 +72,50 @@ def table(lines: list[Line]) -> str:
     return "\n".join(rows)
 
 
-def _without_target(row: str) -> str:
-    return row.rsplit("|", 3)[0] + "|"
+def _without_targets(text: str) -> str:
+    """Remove the columns of target and verdict, if the text has a `table`."""
+    if _HEAD[0] not in text:
+        return text
+    return "\n".join(row.rsplit("|", 3)[0] + "|" if row.startswith("|") else row for row in text.splitlines())
+
+
+def _table_rows(text: str) -> list[str]:
+    return [row for row in text.splitlines() if row.startswith("|")]
+
+
+def _label(row: str, label_columns: tuple[int, ...]) -> tuple[str, ...]:
+    cells = row.split("|")[1:]
+    return tuple(cells[column] for column in label_columns)
 
 
 def _with_main_figures(content: str, name: str, text: str) -> str:
-    """Update the rows of a page whose first cell ends with the comment of this name."""
-    measured = {row.split("|")[1]: _without_target(row) for row in text.splitlines() if row.startswith("|")}
+    """Update the rows and the machine that have the comment of this name. The machine is the text's first line."""
+    measured = {row.split("|")[1]: row for row in _table_rows(text)}
     marked_row = rf"(?<=<!-- {re.escape(name)} --> )\|(?P<what>[^|]*)\|.*"
-    return re.sub(marked_row, lambda row: measured.get(row["what"], row[0]), content)
+    content = re.sub(marked_row, lambda row: measured.get(row["what"], row[0]), content)
+    machine = text.partition("\n")[0]
+    marked_machine = rf"(?<=<!-- {re.escape(name)}: machine --> )[^|]*"
+    return re.sub(marked_machine, lambda _: f"{machine} ", content)
 
 
-def insert(name: str, text: str, page: Path = PAGE) -> None:
-    """Replace the part of a page between the comments of this name, if it has them.
+def _with_chosen_rows(text: str, former: str, label_columns: tuple[int, ...]) -> str:
+    """Return the text without those rows of its table that the former text lacks."""
+    chosen_labels = {_label(row, label_columns) for row in _table_rows(former)}
+    body = _table_rows(text)[len(_HEAD) :]
+    omitted_rows = {row for row in body if _label(row, label_columns) not in chosen_labels}
+    return "\n".join(row for row in text.splitlines() if row not in omitted_rows)
 
-    Of a `table`, the page gets the rows that it has already, and neither targets nor verdicts. So comparisons
-    with an earlier release stay in the terminal. A row may also stand among the page's main figures.
+
+def insert(name: str, text: str, page: Path = PAGE, *, label_columns: tuple[int, ...] = (0,)) -> None:
+    """Update the places of a page that are marked with this name, if it has any.
+
+    Of a table, the page gets the rows that it has already, and neither targets nor verdicts. So comparisons with an
+    earlier release stay in the terminal. `label_columns` are the columns that tell the rows apart, counted from 0.
     """
+    text = _without_targets(text)
     content = _with_main_figures(page.read_text(encoding="utf-8"), name, text)
     before, begin, rest = content.partition(f"<!-- {name} -->\n")
     former, end, after = rest.partition("<!-- end -->")
-    if _HEAD[0] in text:
-        chosen = {row.split("|")[1] for row in former.splitlines() if row.startswith("|")}
-        if chosen:
-            chosen |= {row.split("|")[1] for row in _HEAD}
-        kept = [row for row in text.splitlines() if not row.startswith("|") or row.split("|")[1] in chosen]
-        text = "\n".join(_without_target(row) if row.startswith("|") else row for row in kept).strip()
     if end:
-        page.write_text(f"{before}{begin}\n{text}\n\n{end}{after}", encoding="utf-8")
+        content = f"{before}{begin}\n{_with_chosen_rows(text, former, label_columns)}\n\n{end}{after}"
+    page.write_text(content, encoding="utf-8")

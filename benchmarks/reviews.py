@@ -1,6 +1,6 @@
 """Processor time of the admission review of a large pod, beside reading and writing its JSON.
 
-python -m benchmarks.reviews [--docs]
+python -m benchmarks.reviews
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import io
 import json
-import sys
 from time import process_time
 
 from benchmarks import report
@@ -52,7 +51,4 @@ async def run() -> list[Line]:
 
 
 if __name__ == "__main__":
-    text = report.table(asyncio.run(run()))
-    print(text)
-    if "--docs" in sys.argv:
-        report.insert("reviews", text)
+    print(report.table(asyncio.run(run())))

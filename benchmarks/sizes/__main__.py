@@ -4,6 +4,9 @@
 
 Each command runs once at each size, as a process of its own, on a private Valkey. The table has its processor time, its
 peak memory and its round trips. Time and memory include the start of Python, which the first row shows by itself.
+
+The figures of `local run` include the pods' processes. `rerun` talks to a cluster in memory, whose CPU time is left
+out, and whose requests count as round trips.
 """
 
 from __future__ import annotations
@@ -33,6 +36,8 @@ HEAD: Final = (
     "| shape | N | command | CPU, s | times | memory, MB | round trips |",
     "|---|---|---|---:|---:|---:|---:|",
 )
+LABEL_COLUMNS: Final = (0, 2)
+"""The shape and the command, which together tell the rows apart."""
 
 
 def costs_of(shape: Shape, size: int) -> list[Cost]:
@@ -84,7 +89,7 @@ def main() -> None:
             lines.append(row)
             print(row, flush=True)
     if arguments.docs:
-        report.insert("sizes", "\n".join(lines))
+        report.insert("sizes", "\n".join(lines), label_columns=LABEL_COLUMNS)
 
 
 if __name__ == "__main__":

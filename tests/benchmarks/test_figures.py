@@ -11,6 +11,7 @@ import pytest
 from benchmarks import report
 from benchmarks.figures import Line, at_least, at_most, jain, line, median, quantile, ratios
 from benchmarks.harness import interleave
+from benchmarks.sizes import __main__ as sizes
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -95,14 +96,29 @@ def test_a_page_chooses_its_rows_and_shows_no_targets(tmp_path: Path) -> None:
     assert page.read_text() == f"<!-- a -->\n\n{shown}\n\n<!-- end -->"
 
 
-def test_a_main_figure_is_updated_in_its_row_and_not_repeated_in_its_section(tmp_path: Path) -> None:
+def test_a_main_figure_and_its_machine_are_updated_in_their_rows(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
-    other = "| B <!-- b --> | speed | 9 ms |  |\n"
-    page.write_text(f"| A <!-- a --> | speed | 9 ms |  |\n{other}<!-- a -->\nbusy\n<!-- end -->")
+    others = "| B <!-- b --> | speed | 9 ms |  |\n| B | <!-- b: machine --> busy |\n"
+    page.write_text(f"| A <!-- a --> | speed | 9 ms |  |\n| A | <!-- a: machine --> busy |\n{others}")
     table = report.table([line("speed", [1.0, 2.0, 3.0], "ms", at_least(2.5)), Line("speed / last release", 1.0)])
     report.insert("a", f"idle\n\n{table}", page)
-    updated = "| A <!-- a --> | speed | 2.00 ms | 1.20 to 2.80 |\n"
-    assert page.read_text() == f"{updated}{other}<!-- a -->\n\nidle\n\n<!-- end -->"
+    updated = "| A <!-- a --> | speed | 2.00 ms | 1.20 to 2.80 |\n| A | <!-- a: machine --> idle |\n"
+    assert page.read_text() == f"{updated}{others}"
+
+
+def test_a_page_chooses_the_rows_of_the_sizes_by_shape_and_command(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    head = "\n".join(sizes.HEAD)
+    page.write_text(f"<!-- sizes -->\n{head}\n| keys | 1 | `get` | 9 |\n<!-- end -->")
+    rows = "| keys | 2 | `get` | 3 |\n| keys | 2 | `top` | 4 |\n| gates | 2 | `get` | 5 |"
+    report.insert("sizes", f"{head}\n{rows}", page, label_columns=sizes.LABEL_COLUMNS)
+    assert page.read_text() == f"<!-- sizes -->\n\n{head}\n| keys | 2 | `get` | 3 |\n\n<!-- end -->"
+
+
+def test_a_benchmark_that_the_page_does_not_show_leaves_it_as_it_is(tmp_path: Path) -> None:
+    page = report.PAGE.copy_into(tmp_path)
+    report.insert("not on the page", f"idle\n\n{report.table([Line('Konductor', 1.0)])}", page)
+    assert page.read_bytes() == report.PAGE.read_bytes()
 
 
 def test_contenders_take_turns_after_a_warm_up_and_a_different_one_begins_each_round() -> None:
