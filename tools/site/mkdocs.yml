@@ -78,6 +78,7 @@ nav:
   - Operate:
       - docs/production.md
       - docs/outages.md
+      - docs/data-loss.md
       - docs/from-your-machine.md
       - docs/operations.md
       - docs/performance.md
