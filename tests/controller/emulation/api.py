@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import kmock
 
+from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.models import SPECS
+from konductor_core.values.durations import SECOND, rfc3339
 from konductor_core.values.identity import API_VERSION, GROUP, VERSION, Kind
 
 if TYPE_CHECKING:
@@ -183,12 +185,7 @@ class Api(kmock.KubernetesEmulator):
         """Set the metadata of a request as a server does, or refuse it."""
         data = request.data
         if request.action is kmock.action.CREATE:
-            metadata = data["metadata"]
-            if request.namespace is not None and (NAMESPACES, None, request.namespace) not in self.objects:
-                raise _missing(request.namespace)
-            if request.namespace is not None:
-                metadata["namespace"] = request.namespace
-            metadata |= {"uid": str(uuid.uuid4()), "generation": 1, "resourceVersion": str(next(self._versions))}
+            self._amend_creation(request)
             return
         current = self._current(request)
         wanted = ((data or {}).get("preconditions") or (data or {}).get("metadata") or {}).get("uid")
@@ -206,6 +203,17 @@ class Api(kmock.KubernetesEmulator):
         metadata["resourceVersion"] = str(next(self._versions))
         if "spec" in data:
             metadata["generation"] = current["metadata"].get("generation", 1) + 1
+
+    def _amend_creation(self, request: kmock.Request) -> None:
+        metadata = request.data["metadata"]
+        if request.namespace is not None and (NAMESPACES, None, request.namespace) not in self.objects:
+            raise _missing(request.namespace)
+        if request.namespace is not None:
+            metadata["namespace"] = request.namespace
+        metadata |= {"uid": str(uuid.uuid4()), "generation": 1, "resourceVersion": str(next(self._versions))}
+        if resource_is_ours(request):
+            # A barrier counts Jobs from this time on, and without it only from when the controller has defined it.
+            metadata.setdefault("creationTimestamp", rfc3339(wall_clock_ms() // SECOND * SECOND))
 
     def _current(self, request: kmock.Request) -> dict[str, Any]:
         assert request.resource is not None

@@ -4,9 +4,12 @@ import asyncio
 
 import pytest
 
+from konductor_core.controller.datastore.store import RedisStore
+from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.pods.annotations import ACQUIRER, STOPPED
 from konductor_core.rules.arrivals import tombstones
 from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, NAMESPACES, PODS
@@ -120,6 +123,29 @@ async def test_a_waiter_for_superseded_work_may_be_deleted(any_server, monkeypat
         await test.delete()
         await stage.shown("tested", isSuperseded=True)
         assert not await alerts(stage, controller)
+
+
+async def test_a_deleted_waiter_counts_at_a_barrier_that_reached_redis_after_its_creation(any_server, monkeypatch):
+    monkeypatch.setattr("konductor_core.rules.arrivals.outcomes.REPLACEMENT_MS", 0)
+    async with Stage(any_server.url) as stage, stage.controller():
+        await defined(stage, expected=1)
+        await give_up(await Job(stage, "deploy", arrive_barrier="b").create())
+        await stage.shown("b", phase="Waiting", isSuperseded=True)
+        define, may_define = RedisStore.define, asyncio.Event()
+
+        async def late_define(*arguments, **options):
+            await may_define.wait()
+            return await define(*arguments, **options)
+
+        monkeypatch.setattr(RedisStore, "define", late_define)
+        await stage.api.apply(B, "tested", {"expected": 1})
+        test = await Job(stage, "test", wait_barrier="b", arrive_barrier="tested").create()
+        created_s = wall_clock_ms() // SECOND
+        await eventually(lambda: wall_clock_ms() // SECOND > created_s, "Kubernetes' times have moved on")
+        may_define.set()
+        await stage.shown("tested", missing=[{"id": "test", "name": "test"}])
+        await test.delete()
+        await stage.shown("tested", isSuperseded=True)
 
 
 async def test_the_barrier_of_a_superseded_hold_times_out_without_an_alert(any_server, monkeypatch):
