@@ -71,9 +71,12 @@ def unescaped(key: str, what: str = "key") -> str:
         raise InvalidInput(f"{what} {quoted(key)} has %XX that are not UTF-8") from None
 
 
-def _check_text(value: str, what: str) -> None:
+def _check_text(value: object, what: str) -> None:
     if not isinstance(value, str):
-        raise InvalidInput(f"{what} {quoted(value)} is not text: put it in quotes")
+        # YAML makes these types of a value without quotes. Any other comes from a Python program.
+        is_from_yaml = isinstance(value, int | float | list | dict | None)
+        remedy = "put it in quotes" if is_from_yaml else "pass it as a str"
+        raise InvalidInput(f"{what} {quoted(value)} is not text: {remedy}")
 
 
 def check_name(value: str, what: str = "name") -> str:

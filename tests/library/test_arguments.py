@@ -1,8 +1,11 @@
-"""Specs as mappings, numbers as keys, and the time until a window has room."""
+"""Specs as mappings, numbers and UUIDs as keys, and the time until a window has room."""
+
+from datetime import date
+from uuid import UUID
 
 import pytest
 
-from konductor_core import InvalidInput, Kind, Konductor, WouldBlock
+from konductor_core import AsyncKonductor, InvalidInput, Kind, Konductor, WouldBlock
 from konductor_core.models import BarrierSpec
 from konductor_core.values.amounts import MODE_PERMITS
 
@@ -44,10 +47,46 @@ def test_a_whole_number_is_the_key_of_its_digits(k, any_server, number):
     assert Konductor(any_server.url, run=number).settings.run == str(number)
 
 
-@pytest.mark.parametrize("key", [True, 4.2, b"42"])
+ORDER = "0f8fad5b-d9cb-469f-a165-70867728950e"
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_a_uuid_is_the_key_of_its_text(k, kind):
+    assert f" {kind.key}/x/{ORDER} " in repr(getattr(k, kind.key)("x", key=UUID(ORDER.upper())))
+
+
+def test_a_uuid_and_its_text_exclude_each_other(k):
+    k.mutex("m").define(keyed=True)
+    with k.mutex("m", key=UUID(ORDER)), k.mutex("m", key=UUID(int=1)), pytest.raises(WouldBlock):
+        k.mutex("m", key=ORDER).lock(timeout=0)
+
+
+@pytest.mark.parametrize("client", [Konductor, AsyncKonductor])
+def test_a_uuid_is_the_run_of_its_text(any_server, client):
+    assert client(any_server.url, run=UUID(ORDER)).settings.run == ORDER
+
+
+@pytest.mark.parametrize("key", [UUID(ORDER), 42])
+def test_a_key_of_any_type_has_its_override(k, key):
+    k.semaphore("s").define(permits=1, keyed=True, overrides={key: 3})
+    with k.semaphore("s", key=key).acquire(3, timeout=0) as lease:
+        assert lease.permits == 3
+
+
+def test_two_spellings_of_a_key_cannot_both_have_an_override(k):
+    with pytest.raises(InvalidInput, match="twice"):
+        k.semaphore("s").define(permits=1, keyed=True, overrides={UUID(ORDER): 3, ORDER: 2})
+
+
+@pytest.mark.parametrize("key", [True, 4.2, b"42", date(2026, 12, 24)])
 def test_other_types_are_no_keys(k, key):
-    with pytest.raises(InvalidInput, match="is not text"):
+    with pytest.raises(InvalidInput, match=f"has the type {type(key).__name__}: pass a str, an int or a UUID"):
         k.mutex("m", key=key)
+
+
+def test_an_object_as_a_holder_gets_advice_for_python(k):
+    with pytest.raises(InvalidInput, match="is not text: pass it as a str"):
+        k.semaphore("two").acquire(holder=UUID(ORDER))
 
 
 def test_a_refusal_without_a_window_has_no_retry_after(k):

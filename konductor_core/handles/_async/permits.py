@@ -31,6 +31,7 @@ from konductor_core.handles.async_lease import (
 )
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.handles.calling_task import for_calling_task
+from konductor_core.handles.key_arguments import key_text
 from konductor_core.handles.shares import shares_of
 from konductor_core.settings.callers import asking_thread_or_task
 from konductor_core.values.amounts import mode_of
@@ -42,6 +43,7 @@ from konductor_core.values.names import check_count, check_holder
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from typing import Never, Unpack
+    from uuid import UUID
 
     from konductor_core.flows.acquisition.permits import Released
     from konductor_core.flows.protocol.objects import Defined
@@ -416,7 +418,7 @@ class AsyncSemaphore(AsyncGuardedHandle):
         window: Duration | None = None,
         max_per_namespace: int | None = None,
         slots: Sequence[str] = (),
-        overrides: Mapping[str, int] | None = None,
+        overrides: Mapping[str, int] | Mapping[int, int] | Mapping[UUID, int] | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -432,7 +434,10 @@ class AsyncSemaphore(AsyncGuardedHandle):
         fields: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
         if overrides and not hasattr(overrides, "items"):
             raise InvalidInput(f"overrides {quoted(overrides)} is not a mapping: write it like {{'acme': 10}}")
-        fields |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
+        fields["slots"] = slots
+        fields["overrides"] = tuple(
+            models.Override(key_text(key, "overrides: key"), count) for key, count in (overrides or {}).items()
+        )
         if ttl is not None:
             fields["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:

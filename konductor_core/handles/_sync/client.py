@@ -7,7 +7,7 @@ from __future__ import annotations
 __lazy_modules__ = ["konductor_core.drivers.clients"]
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, Never, Self, cast
+from typing import TYPE_CHECKING, Any, Never, Self
 
 from konductor_core import flows
 from konductor_core.drivers._sync.driver import Driver
@@ -16,16 +16,18 @@ from konductor_core.errors import InvalidInput
 from konductor_core.handles import _sync as handles
 from konductor_core.handles import lock_compat_hints
 from konductor_core.handles.caller import Caller
+from konductor_core.handles.key_arguments import key_text
 from konductor_core.handles.lease import check_callback
 from konductor_core.handles.shares import shares_of
 from konductor_core.settings.config import CONNECTION_SETTINGS, Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
 from konductor_core.values.durations import timeout_ms, to_ms
-from konductor_core.values.names import check_key, check_name, check_namespace
+from konductor_core.values.names import check_name, check_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
+    from uuid import UUID
 
     from konductor_core.drivers.clients import RedisClient
     from konductor_core.drivers.credentials import CredentialProvider
@@ -67,7 +69,7 @@ class Konductor:
         *,
         namespace: str | None = None,
         holder: str | None = None,
-        run: str | int | None = None,
+        run: str | int | UUID | None = None,
         settings: Settings | None = None,
         credential_provider: CredentialProvider | None = None,
         call_timeout: Duration | None = None,
@@ -90,7 +92,7 @@ class Konductor:
         if namespace is not None:
             settings = settings._replace(namespace=check_namespace(namespace))
         if run is not None:
-            settings = settings._replace(run=_key(run, "run"))
+            settings = settings._replace(run=key_text(run, "run"))
         if holder_takeover is not None:
             settings = settings._replace(holder_takeover=holder_takeover)
         self.settings = settings
@@ -126,47 +128,47 @@ class Konductor:
         other._caller = self._caller._replace(client="", sharing=None)._replace(**terms)  # noqa: SLF001 - our own
         return other
 
-    def _handle[H: Handle](self, handle: type[H], name: str, key: str | int | None) -> H:
+    def _handle[H: Handle](self, handle: type[H], name: str, key: str | int | UUID | None) -> H:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))
 
-    def _keys(self, kind: Kind, name: str, key: str | int | None) -> ObjectKeys:
+    def _keys(self, kind: Kind, name: str, key: str | int | UUID | None) -> ObjectKeys:
         """Return an object's Redis keys. Without a `key`, kinds that open get the client's run, if they are keyed."""
         if key is not None:
-            return ObjectKeys(self.namespace, kind, name, _key(key, "key"))
+            return ObjectKeys(self.namespace, kind, name, key_text(key, "key"))
         run = self.settings.run if kind.opens else None
         return ObjectKeys(self.namespace, kind, name, run=run or "")
 
-    def semaphore(self, name: str, *, key: str | int | None = None) -> Semaphore:
+    def semaphore(self, name: str, *, key: str | int | UUID | None = None) -> Semaphore:
         """Return the handle of a semaphore, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.permits.Semaphore, name, key)
 
-    def lease(self, name: str, *, key: str | int | None = None) -> NamedLease:
+    def lease(self, name: str, *, key: str | int | UUID | None = None) -> NamedLease:
         """Return the handle of a lease object, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.locks.NamedLease, name, key)
 
-    def mutex(self, name: str, *, key: str | int | None = None, **unknown: Never) -> Mutex:
+    def mutex(self, name: str, *, key: str | int | UUID | None = None, **unknown: Never) -> Mutex:
         """Return the handle of a mutex, or of one `key` of a keyed one. It need not exist."""
         if unknown:
             raise lock_compat_hints.no_keyword(unknown)
         return self._handle(handles.locks.Mutex, name, key)
 
-    def rwmutex(self, name: str, *, key: str | int | None = None) -> RWMutex:
+    def rwmutex(self, name: str, *, key: str | int | UUID | None = None) -> RWMutex:
         """Return the handle of an RWMutex, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.locks.RWMutex, name, key)
 
-    def barrier(self, name: str, *, key: str | int | None = None) -> Barrier:
+    def barrier(self, name: str, *, key: str | int | UUID | None = None) -> Barrier:
         """Return the handle of a barrier, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.latches.Barrier, name, key)
 
-    def once(self, name: str, *, key: str | int | None = None) -> Once:
+    def once(self, name: str, *, key: str | int | UUID | None = None) -> Once:
         """Return the handle of a Once, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.once.Once, name, key)
 
-    def gate(self, name: str, *, key: str | int | None = None) -> Gate:
+    def gate(self, name: str, *, key: str | int | UUID | None = None) -> Gate:
         """Return the handle of a gate, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.latches.Gate, name, key)
 
-    def waitgroup(self, name: str, *, key: str | int | None = None) -> WaitGroup:
+    def waitgroup(self, name: str, *, key: str | int | UUID | None = None) -> WaitGroup:
         """Return the handle of a wait group, or of one `key` of a keyed one. It need not exist."""
         return self._handle(handles.latches.WaitGroup, name, key)
 
@@ -262,9 +264,3 @@ class Konductor:
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-
-def _key(value: str | int, what: str) -> str:
-    """Return a key as text. A whole number, such as the ID of a customer, is the key of its digits."""
-    is_number = isinstance(value, int) and not isinstance(value, bool)
-    return check_key(str(int(value)) if is_number else cast("str", value), what)

@@ -23,6 +23,7 @@ from konductor_core.handles.acquired_leases import (
     warn_other_released,
 )
 from konductor_core.handles.caller import keying, lease_ttl_ms
+from konductor_core.handles.key_arguments import key_text
 from konductor_core.handles.lease import (
     Guard,
     Guarded,
@@ -41,6 +42,7 @@ from konductor_core.values.names import check_count, check_holder
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from typing import Never, Unpack
+    from uuid import UUID
 
     from konductor_core.flows.acquisition.permits import Released
     from konductor_core.flows.protocol.objects import Defined
@@ -412,7 +414,7 @@ class Semaphore(GuardedHandle):
         window: Duration | None = None,
         max_per_namespace: int | None = None,
         slots: Sequence[str] = (),
-        overrides: Mapping[str, int] | None = None,
+        overrides: Mapping[str, int] | Mapping[int, int] | Mapping[UUID, int] | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -428,7 +430,10 @@ class Semaphore(GuardedHandle):
         fields: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
         if overrides and not hasattr(overrides, "items"):
             raise InvalidInput(f"overrides {quoted(overrides)} is not a mapping: write it like {{'acme': 10}}")
-        fields |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
+        fields["slots"] = slots
+        fields["overrides"] = tuple(
+            models.Override(key_text(key, "overrides: key"), count) for key, count in (overrides or {}).items()
+        )
         if ttl is not None:
             fields["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:
