@@ -21,13 +21,16 @@ __all__ = ["library_page"]
 _HEAD: Final = """\
 [The library](../library.md) explains how to use these. Import clients and errors from `konductor_core`,
 specs and statuses from `konductor_core.models`, and functions from `konductor_core.storage.acl`.
-Clients return the other objects.
+Clients return the other objects. `explain()` and `stuck()` return an object whose `to_dict()` gives
+[the JSON of `koncli explain`](../explain.md#json-output).
 
 A `Duration` is text such as `"1h30m"`, a number of seconds or a `timedelta`. `Notify` is a function
 that takes a [Progress](#progress).
 
 Each class with I/O has a twin for asyncio, such as `AsyncKonductor` and `AsyncSemaphore`, with the
 same arguments. Its methods are awaited, and its blocks are `async with`."""
+_EXPLAIN_PACKAGE: Final = "konductor_core.explain."
+"""Has the results of `explain()` and `stuck()`. docs/explain.md describes their JSON in place of these classes."""
 _WIDTH: Final = 100
 _OF_SCHEMAS: Final = ("Column", "Rule", "Shape")
 """Classes with which models describe their CRDs."""
@@ -37,7 +40,7 @@ _DEFAULTS: Final = {"EXIST_TIMEOUT / 1000": str(EXIST_TIMEOUT // 1000)}
 def library_page() -> str:
     """Return the page."""
     shown: dict[str, griffe.Object] = {}
-    publics = list(public_objects())
+    publics = list(public_objects(without=(_EXPLAIN_PACKAGE,)))
     options = publics[0].modules_collection["konductor_core.handles._sync.permits.GuardOptions"]
     for public in (*publics, options):
         bases = public.mro() if isinstance(public, griffe.Class) else []

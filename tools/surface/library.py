@@ -32,8 +32,11 @@ def _package() -> griffe.Module:
     return cast("griffe.Module", package)
 
 
-def public_objects() -> Iterator[griffe.Object]:
-    """Yield what the public modules export, and the classes that their methods return, read from the source."""
+def public_objects(*, without: tuple[str, ...] = ()) -> Iterator[griffe.Object]:
+    """Yield what the public modules export, and the classes that their methods return, read from the source.
+
+    `without` has prefixes of paths. Objects with such a path are left out, and so are those that only they lead to.
+    """
     package = _package()
     roots = [package["handles.async_lease.Acquiring"]]  # a decorator returns it
     for module in (package.modules_collection[path] for path in MODULES):
@@ -42,7 +45,7 @@ def public_objects() -> Iterator[griffe.Object]:
     while roots:
         found = roots.pop()
         found = found.final_target if found.is_alias else found
-        if found.path not in seen:
+        if found.path not in seen and not found.path.startswith(without):
             seen.add(found.path)
             roots += [package.modules_collection[path] for path in _returned(found)] if found.is_class else []
             yield found
