@@ -130,7 +130,7 @@ def test_after_the_removal_apps_run_and_helm_upgrades_them(namespace, tmp_path):
 
     assert upgrade("shop", konductor("Mutex", "m"), app("web", acquire_mutex="m")) == "upgraded"
     running_pods(namespace, "web")
-    check = commands(PAGE, "1. Take Konductor out of your apps")
+    check = commands(PAGE, "1. Take Konductor out of your apps")[-1:]  # tests/recipes/tasks runs the other blocks
     left = run(namespace, *check)
     assert "mutex.konductor.io/m" in left
     assert "web-" in left
