@@ -5,6 +5,9 @@ import subprocess
 import pytest
 import yaml
 
+from tests.e2e.pods import annotated
+from tests.e2e.pods import job as job_of
+from tests.e2e.way_out import app, running_pods
 from tests.recipes.apps import soon, with_app
 from tests.recipes.pages import manifests, replaced
 from tests.recipes.tasks.shop import DATABASE, TEMPLATE, Shop, app_of, save_chart, waits
@@ -77,3 +80,23 @@ def test_other_workloads_restart_without_the_job_and_take_their_records_along(na
     soon(lambda: len(namespace.get("waitrecords")["items"]) == 2, "only the started revisions have records")
     namespace("delete", kind, "web")
     soon(lambda: not namespace.get("waitrecords")["items"], "the records are gone")
+
+
+def test_a_failed_first_release_with_an_explicit_update_strategy_needs_a_partition(namespace):
+    def release(version, **strategy):
+        worker = app("worker", "StatefulSet", wait_for=f"job/migrate-{version}")
+        worker["spec"]["updateStrategy"] = {"type": "RollingUpdate", **strategy}
+        namespace.apply(worker)
+
+    namespace.apply(job_of("migrate-v1", annotated("migrate", "false"), backoffLimit=0))
+    release("v1")
+    waits(namespace, "app=worker", "job/migrate-v1: Failed")
+    first_uid = namespace.get("pod/worker-0")["metadata"]["uid"]
+
+    namespace.apply(job_of("migrate-v2", annotated("migrate", "true")))
+    release("v2")
+    waits(namespace, "app=worker", "set spec.updateStrategy.rollingUpdate.partition of statefulset/worker to 0")
+    assert namespace.get("pod/worker-0")["metadata"]["uid"] == first_uid
+
+    release("v2", rollingUpdate={"partition": 0})
+    assert running_pods(namespace, "worker") != {first_uid}
