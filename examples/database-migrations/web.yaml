@@ -4,7 +4,6 @@ kind: Once
 metadata: {name: schema}
 spec:
   keyed: true # once for each value of konductor.io/run
-  keyTTL: 2160h # 90 days
   ttl: 30s
 ---
 apiVersion: apps/v1
