@@ -9,7 +9,8 @@ which pauses were begun and which work is the newest, and compares that with the
 - A key has no TTL while its spec keeps keys. Otherwise it has one, unless it is held or paused.
 - The counts equal the leases, every held key is listed, and a deleted object has left no Redis key without a TTL.
 
-A `ref` names an object or one of its keys, as in `semaphore/a/k1`. Quotations are from docs/guarantees.md.
+A `ref` names an object or one of its keys, as in `semaphore/a/k1`. Quotations are from docs/guarantees.md, or
+from the page that they name.
 """
 
 import math
@@ -180,7 +181,7 @@ class PermitModel(Lifecycles):
             return
         self.recreation_limits[ref] = self.now + RECREATION_LIMIT_MS
         self.with_expiring_keys.add(ref)
-        # The guarantees say "A lock with `ttl: 0` does not survive the recreation if the resource is keyed."
+        # expiry.md has this exception: "The holder is a program with `ttl: 0`, and the resource is keyed."
         for key in self.refs_of(ref)[1:]:
             ends = self.stored.scores(f"{keys_of(key).meta}:leases")
             for lease in self.states[key].leases.values():
@@ -219,8 +220,8 @@ class PermitModel(Lifecycles):
             state.stopped_token = ""
 
     def may_last(self, redis_key):
-        # "If a holder renews a key's lock without an expiry while the resource is missing, that key and the
-        # resource's lists of keys lose their TTLs."
+        # design.md: "A deleted resource can leave data without a TTL" if "a holder renews the lock of a key without an
+        # expiry".
         for keys in map(keys_of, self.endless_orphans):
             lists = {f"{keys.parent.meta}:{name}" for name in ("keys", "busy", "ends")}
             if redis_key.startswith(keys.meta) or redis_key in lists:
@@ -253,7 +254,7 @@ class PermitModel(Lifecycles):
             ends = [end for lease in self.states[key].leases.values() for end in lease.promises.values()]
             self.forget(key)
             del self.lost_leases[key]
-            # "The resource grants no lock until the longest TTL of its holders has passed."
+            # data-loss.md: The resource "grants no lock until the longest TTL of its holders has passed."
             self.states[key].closed_until = max([end for end in ends if end < math.inf], default=0)
         elif self.setting(ref, "slots") and status.get("holders"):
             holder = status["holders"].pop()
@@ -268,7 +269,7 @@ class PermitModel(Lifecycles):
     def note_restore(self, ref):
         state, lost_leases = self.states[ref], self.lost_leases.pop(ref)
         if state.closed_until == math.inf:
-            # "If the Semaphore's status does not list all holders, Konductor grants no slot for one TTL."
+            # data-loss.md: "With slots and missing holders, Konductor grants no slot for one TTL."
             state.closed_until, state.pauses[""] = 0, self.stored_pauses(ref).get("", 0)
             assert state.pauses[""] >= self.now + TTL_MS, f"{ref} may grant a slot whose holder is not known"
         if window_ms := self.setting(ref, "window_ms"):
