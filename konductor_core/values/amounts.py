@@ -10,7 +10,7 @@ from typing import Final, Literal
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.guests import ONE_NAMESPACE, ForeignObjectError
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import COUNT_MAX, check_count, join_key, split_key
+from konductor_core.values.names import COUNT_MAX, check_count, check_str, join_key, split_key
 from konductor_core.values.references import log_typo, spelled, split_amount
 
 __all__ = ["LEASED", "MODE_PERMITS", "Mode", "amount_of", "leased_object", "mode_of", "named", "parse_amount"]
@@ -39,7 +39,7 @@ def named(kind: Kind, name: str, permits: int, key: str = "") -> str:
 
 def leased_object(ref: str) -> tuple[Kind, str, str]:
     """Return kind, name and key of `mutex/x` or `mutex/x/key`. Raises `InvalidInput`."""
-    kind = _leased_kind(ref)
+    kind = _leased_kind(check_str(ref, "object"))
     _, _, target = ref.partition("/")
     name, key = split_key(target)
     log_typo(target)

@@ -71,17 +71,19 @@ def unescaped(key: str, what: str = "key") -> str:
         raise InvalidInput(f"{what} {quoted(key)} has %XX that are not UTF-8") from None
 
 
-def _check_text(value: object, what: str) -> None:
-    if not isinstance(value, str):
-        # YAML makes these types of a value without quotes. Any other comes from a Python program.
-        is_from_yaml = isinstance(value, int | float | list | dict | None)
-        remedy = "put it in quotes" if is_from_yaml else "pass it as a str"
-        raise InvalidInput(f"{what} {quoted(value)} is not text: {remedy}")
+def check_str(value: object, what: str) -> str:
+    """Return `value` if it is a `str`."""
+    if isinstance(value, str):
+        return value
+    # A manifest gives these types to a value without quotes. Others are the objects of a Python program.
+    may_lack_quotes = isinstance(value, int | float | list | dict | None)
+    remedy = "put it in quotes" if may_lack_quotes else "pass it as a str"
+    raise InvalidInput(f"{what} {quoted(value)} is not text: {remedy}")
 
 
 def check_name(value: str, what: str = "name") -> str:
     """Return `value` if it is an RFC 1123 subdomain: the name of an object."""
-    _check_text(value, what)
+    check_str(value, what)
     if len(value) > NAME_MAX:
         raise InvalidInput(f"{what} {quoted(value)} is too long: use at most {NAME_MAX} characters")
     if not _NAME.fullmatch(value):
@@ -94,7 +96,7 @@ def check_name(value: str, what: str = "name") -> str:
 
 def check_namespace(value: str, what: str = "namespace") -> str:
     """Return `value` if it is an RFC 1123 label."""
-    _check_text(value, what)
+    check_str(value, what)
     if len(value) > LABEL_MAX:
         raise InvalidInput(f"{what} {quoted(value)} is too long: use at most {LABEL_MAX} characters")
     if not _LABEL.fullmatch(value):
@@ -110,7 +112,7 @@ def check_holder(value: str, what: str = "holder") -> str:
 
     The namespace before the name of a guest does not count.
     """
-    _check_text(value, what)
+    check_str(value, what)
     if not value:
         raise InvalidInput(f"{what} is empty: give it a name, for example the pod's")
     guest = GUEST.match(value)
@@ -132,13 +134,13 @@ def check_key(value: str, what: str = "key") -> str:
     """Return `value` if it can be a key of a keyed object: printable text of 1 to 253 bytes of UTF-8."""
     if value == "":
         raise InvalidInput(f"{what} is empty: write what it stands for, for example a date or a customer")
-    _check_text(value, what)
+    check_str(value, what)
     return _check_line(value, what, HOLDER_MAX_BYTES)
 
 
 def check_text(value: str, what: str) -> str:
     """Return `value` if it is text of at most 1,000 characters."""
-    _check_text(value, what)
+    check_str(value, what)
     if len(value) > TEXT_MAX:
         raise InvalidInput(f"{what} {quoted(value)} is too long: use at most {TEXT_MAX} characters")
     return value

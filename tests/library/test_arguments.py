@@ -84,9 +84,19 @@ def test_other_types_are_no_keys(k, key):
         k.mutex("m", key=key)
 
 
-def test_an_object_as_a_holder_gets_advice_for_python(k):
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda k, value: k.semaphore("two").acquire(holder=value),
+        lambda k, value: k.acquire_all({value: 1}),
+        lambda k, value: k.explain(value),
+        lambda k, value: Konductor(k.settings.redis_url, namespace=value),
+    ],
+    ids=["holder", "acquire_all", "explain", "namespace"],
+)
+def test_an_object_in_place_of_text_gets_advice_for_python(k, call):
     with pytest.raises(InvalidInput, match="is not text: pass it as a str"):
-        k.semaphore("two").acquire(holder=UUID(ORDER))
+        call(k, UUID(ORDER))
 
 
 def test_a_refusal_without_a_window_has_no_retry_after(k):

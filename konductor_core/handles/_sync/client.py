@@ -23,7 +23,7 @@ from konductor_core.settings.config import CONNECTION_SETTINGS, Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
 from konductor_core.values.durations import timeout_ms, to_ms
-from konductor_core.values.names import check_name, check_namespace
+from konductor_core.values.names import check_name, check_namespace, check_str
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -76,6 +76,8 @@ class Konductor:
         holder_takeover: bool | None = None,
     ) -> None:
         client = None if url is None or isinstance(url, str) else describe(url, THREADS)
+        if namespace is not None:
+            check_namespace(namespace)  # before `Settings.load`, whose error would name an option of koncli
         if settings is None:
             flags = {"redis_url": client.url if client else url, "namespace": namespace}
             settings = Settings.load(flags, ignore=CONNECTION_SETTINGS if client else ())
@@ -90,7 +92,7 @@ class Konductor:
                 raise InvalidInput("a call timeout of 0 allows no call: give it at least 1ms")
             settings = settings._replace(call_timeout_ms=call_timeout_ms)
         if namespace is not None:
-            settings = settings._replace(namespace=check_namespace(namespace))
+            settings = settings._replace(namespace=namespace)
         if run is not None:
             settings = settings._replace(run=key_text(run, "run"))
         if holder_takeover is not None:
@@ -240,6 +242,7 @@ class Konductor:
         """
         from konductor_core.explain.live.explanation import explain
 
+        check_str(what, "the name to explain")
         return explain(self._read_namespace(what), what)
 
     def stuck(self) -> Overview:
