@@ -42,14 +42,19 @@ class Apps:
             case ["ready"] if attempt:
                 stage.record(Ready(attempt))
             case ["term"] if attempt and attempt not in self.signalled:
-                self.signalled.add(attempt)
-                stage.record(Signalled(attempt))
-                if scenario.traits.on_term is not None:
-                    self._exit(attempt, scenario.traits.on_term)
+                self.signal(attempt)
             case ["end" | "closed", *code] if attempt:
                 del self._numbers[attempt]
                 self.hanging.discard(attempt)
                 stage.record(Ended(attempt, int(code[0]) if code else None))
+
+    def signal(self, attempt: Attempt) -> None:
+        """Record that an app has got SIGTERM, and let it react as the scenario says."""
+        self.signalled.add(attempt)
+        self._stage.record(Signalled(attempt))
+        exit_code = self._stage.scenario.traits.on_term
+        if exit_code is not None:
+            self._exit(attempt, exit_code)
 
     def fix(self) -> None:
         """Remove the planted fault of the app for all attempts that start from now on."""

@@ -47,13 +47,21 @@ def is_being_stopped(pod: Document) -> bool:
 
 
 def was_deleted_at_keeper_start(pod: Document) -> bool:
-    """Tell whether the keeper runs, and had at most just started at the pod's deletion. Times are in seconds."""
-    metadata, keeper = pod["metadata"], _status(pod, "konductor-keeper").get("state", {}).get("running")
-    if not keeper or "deletionTimestamp" not in metadata or is_granted(pod):
+    return not is_granted(pod) and _was_deleted_at_start(pod, _status(pod, "konductor-keeper").get("state", {}))
+
+
+def was_deleted_at_app_start(pod: Document) -> bool:
+    return _was_deleted_at_start(pod, app_state(pod))
+
+
+def _was_deleted_at_start(pod: Document, state: Document) -> bool:
+    """Return whether a container runs, and had at most just started at the pod's deletion. Times are in seconds."""
+    metadata, running = pod["metadata"], state.get("running")
+    if not running or "deletionTimestamp" not in metadata:
         return False
     grace = timedelta(seconds=metadata["deletionGracePeriodSeconds"])
     deleted_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
-    return datetime.fromisoformat(keeper["startedAt"]) >= deleted_at - timedelta(seconds=2)
+    return datetime.fromisoformat(running["startedAt"]) >= deleted_at - timedelta(seconds=2)
 
 
 def states(pod: Document) -> Document:

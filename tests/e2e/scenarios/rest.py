@@ -85,6 +85,7 @@ async def settle(stage: Stage) -> None:
         await _hurry(stage)
         if quiet > USUAL_GRACE:
             _check_keepers(stage)
+            _repeat_lost_terms(stage)
         await asyncio.sleep(pause)
     stage.has_moving_pods = False
     await _note_stuck(stage, motions, quiet)
@@ -188,6 +189,18 @@ def _check_keepers(stage: Stage) -> None:
     for pod in filter(pods.was_deleted_at_keeper_start, stage.living_pods()):
         text = f"{pods.name(pod)} was deleted while its keeper started, and does not stop: {pods.states(pod)}"
         raise DeadEndError(Finding(4, "keeper-ignores-term", text))
+
+
+def _repeat_lost_terms(stage: Stage) -> None:
+    """Signal each app whose SIGTERM came before its trap. The kernel drops a signal for which process 1 has no handler.
+
+    Kubernetes would have killed the app by now, but the pods here have a longer grace period.
+    """
+    deleted_at_start = {pods.name(pod) for pod in stage.living_pods() if pods.was_deleted_at_app_start(pod)}
+    for attempt in stage.apps.working:
+        if attempt.pod in deleted_at_start and attempt not in stage.apps.signalled:
+            stage.timeline.add(f"app {attempt.pod} was deleted as it started, and has missed its TERM")
+            stage.apps.signal(attempt)
 
 
 async def _hurry(stage: Stage) -> None:
