@@ -135,6 +135,11 @@ def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -
     for lease in locks[0]["holders"]:
         if lease.get("hold") and not pods.named_in([lease]) and _has_ended(stage, lease["holder"]):
             yield Motion(f"the hold {lease['holder']} has not ended", 20, needs_cpu=False)
+    # Guarantee "A started pod keeps others out after data loss": "The restore pauses a lock for 10 s if pods wait for
+    # it on nodes"
+    # The user's pauses have no end time, and last until the user resumes.
+    if any("until" in pause for lock in locks for pause in lock.get("pauses", ())):
+        yield Motion("the pause after the restore has not ended", 45, needs_cpu=False)
     for name in holding.intersection(attempt.pod for attempt in stage.apps.ready):
         yield Motion(f"{name} is ready, and has not released", 45)
     for pod in stage.living_pods():
