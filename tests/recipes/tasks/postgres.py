@@ -8,7 +8,7 @@ import os
 from tests.support import needs
 from tools.binaries import conda_prefix, from_conda, installer
 
-PACKAGES = ("postgresql=17", "alembic", "psycopg2", "python=3.14")
+PACKAGES = ("postgresql=18", "alembic", "psycopg2", "python=3.14")
 MOUNT = "/opt/trial"
 
 ENV_PY = """

@@ -18,7 +18,7 @@ spec:
     spec:
       containers:
       - name: postgres
-        image: postgres:17
+        image: postgres:18
         env: [{name: POSTGRES_HOST_AUTH_METHOD, value: trust}]
         readinessProbe: {exec: {command: [pg_isready, -h, 127.0.0.1]}, periodSeconds: 2}
 ---
