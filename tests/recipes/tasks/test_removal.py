@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import IMAGE
-from tests.e2e.way_out import commands, run
+from tests.e2e.pods import annotated, job
+from tests.e2e.way_out import app, commands, run
 from tests.recipes.apps import soon
 from tests.recipes.pages import replaced
 from tests.recipes.tasks.shop import TEMPLATE, pods, save_chart
@@ -48,7 +49,7 @@ def test_taking_konductor_out_of_a_chart_runs_no_job_again(namespace, tmp_path):
         return run(namespace, f"PATH={Path(needs.program('helm')).parent}:$PATH\n", *blocks, folder=tmp_path)
 
     def jobs():
-        return {job["metadata"]["name"]: job["metadata"]["uid"] for job in namespace.get("jobs")["items"]}
+        return {item["metadata"]["name"]: item["metadata"]["uid"] for item in namespace.get("jobs")["items"]}
 
     templates = save_chart(tmp_path, INSTALLED) / "templates"
     (templates / "hook.yaml").write_text(json.dumps(HOOK))
@@ -70,3 +71,19 @@ def test_taking_konductor_out_of_a_chart_runs_no_job_again(namespace, tmp_path):
 
     namespace("delete", "job", migration)  # as its TTL would
     assert types(PREVIEW) == f"job.batch/{migration} created (dry run)\n"
+
+
+def test_the_last_check_lists_annotated_workloads_that_have_no_pod(namespace):
+    def suspended_job(name, **annotations):
+        return job(name, annotated(name, "true", **annotations), suspend=True)
+
+    unfinished = suspended_job("unfinished", wait_for="job/other")
+    schedule = {"schedule": "0 0 * * *", "suspend": True, "jobTemplate": {"spec": unfinished["spec"]}}
+    nightly = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "nightly"}, "spec": schedule}
+    idle = app("idle", wait_for="job/other")
+    idle["spec"]["replicas"] = 0
+    failed = job("failed", annotated("failed", "false", run="1"), backoffLimit=0)
+    namespace.apply(unfinished, nightly, idle, failed, suspended_job("plain"))
+    namespace("wait", "--for=condition=Failed", "job/failed", "--timeout=120s")
+    listed = [line.split()[1] for line in run(namespace, CHECK).splitlines()]
+    assert sorted(listed) == ["CronJob/nightly", "Deployment/idle", "Job/unfinished"]
