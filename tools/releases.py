@@ -19,11 +19,12 @@ SEVENTH: Final = "ac4b9be"  # 0.5.0: partial WaitRecords, and selectors in them
 EIGHTH: Final = "dbce9f9"  # 0.6.0: outcomes and proofs
 NINTH: Final = "3cdd092"  # 0.7.0: the mark of a lease that was renewed by its holder's name
 TENTH: Final = "f7c94cb0"  # 0.8.0: more facts about each pod, for `koncli explain` and the web UI
+ELEVENTH: Final = "46ebdbc0"  # 0.9.0: the Job or pod of each arrival, lasting keys, and the process of a lease
 
 
 def releases() -> list[str]:
     """Return the commit or the tag of every release, the oldest first."""
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, *_tags()]
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH, *_tags()]
 
 
 def previous() -> str:
