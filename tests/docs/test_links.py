@@ -30,5 +30,4 @@ def test_every_relative_link_leads_to_a_file_and_heading_that_exist() -> None:
 
 def test_the_readme_leads_to_every_page() -> None:
     linked = set(_LINK.findall((ROOT / "README.md").read_text(encoding="utf-8")))
-    forwarding = {"docs/upgrades-from-older-releases.md"}  # the chart of 0.8.0 names this page
-    assert {f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md")} - forwarding <= linked
+    assert {f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md")} <= linked

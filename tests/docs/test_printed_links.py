@@ -32,7 +32,6 @@ PROMISED = [
     ("redis.md", "+fcall"),
     ("security.md", "controller.quotas.memory"),
     ("security.md", "webhook.clientCA"),
-    ("upgrades-from-older-releases.md", "endless script"),
 ]
 
 

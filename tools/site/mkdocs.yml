@@ -7,7 +7,6 @@ strict: true
 validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn, anchors: warn}
 not_in_nav: |
   /examples/*/
-  /docs/upgrades-from-older-releases.md
 theme:
   name: material
   font: false
