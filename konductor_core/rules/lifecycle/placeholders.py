@@ -42,7 +42,7 @@ def may_need_leases(pod: Pod) -> bool:
     A pod without a sidecar needs no placeholder, because its annotations have its tokens.
     """
     has_sidecar = pod.labelled and bool(pod.requested.acquires) and not pod.is_bound
-    return has_sidecar and bool(pod.node) and not pod.ended and not pod.has_released_early
+    return has_sidecar and bool(pod.node) and not pod.is_over and not pod.has_released_early
 
 
 def works_under_leases(pod: Pod) -> bool:

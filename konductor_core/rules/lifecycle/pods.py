@@ -227,6 +227,12 @@ class Pod:
     """The name of the app's first container."""
     has_stopped: bool = False
     """True if it is certain that no container of the pod runs, or ever will."""
+    has_vanished: bool = False
+    """True if only a finalizer keeps the pod's object, because its `deletionGracePeriodSeconds` is 0.
+
+    Kubernetes then waits for no kubelet, so the containers may still run, and the phase may never change. That follows
+    a deletion by force, and any deletion of a pod that has no node, has ended, or has no termination grace period.
+    """
     grace_ms: int = 0
     """The time between SIGTERM and SIGKILL for the pod's containers."""
     is_expiring: bool = False
@@ -242,6 +248,11 @@ class Pod:
     def ended(self) -> bool:
         """True if the pod's phase is `Succeeded` or `Failed`."""
         return self.phase in ENDED_PHASES
+
+    @property
+    def is_over(self) -> bool:
+        """True if the pod has ended, or counts as gone although a finalizer keeps its object."""
+        return self.ended or self.has_vanished
 
     @property
     def names(self) -> dict[str, str]:
@@ -388,6 +399,7 @@ class Pod:
             revision=revision_of(pod) if requested.conditions else None,
             first_container=pod.app_containers[0].get("name", "") if pod.app_containers else "",
             has_stopped=pod.has_stopped,
+            has_vanished=pod.metadata.get("deletionGracePeriodSeconds") == 0 and pod.is_deleting,
             grace_ms=pod.grace_ms,
             is_expiring=is_expiring(pod),
             stop_reason=pod.annotations.get(STOPPED, ""),

@@ -49,6 +49,8 @@ MOMENT = 0.001
 OURS = "our-installation"
 RUNS = {"running": {}}
 DELETING = {"metadata": {"deletionTimestamp": rfc3339(START * 1000)}}
+FORCE_DELETED = {"metadata": {**DELETING["metadata"], "deletionGracePeriodSeconds": 0, "finalizers": ["job-tracking"]}}
+"""The patch of a deletion by force, after which a finalizer keeps the pod's object."""
 
 
 def ref(name):

@@ -85,4 +85,4 @@ class BoundLeaseRestorer:
 
 
 def _may_hold(pod: Pod) -> bool:
-    return not pod.ended and not pod.lease_use.is_release_recorded
+    return not pod.is_over and not pod.lease_use.is_release_recorded

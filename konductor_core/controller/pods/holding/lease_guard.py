@@ -116,7 +116,7 @@ def _locks_of(pod: Pod | None) -> set[ObjectRef]:
     """Return the resources of the locks in a pod's annotations, while the pod is on a node and may need those locks."""
     if pod is None:
         return set()
-    has_bound_leases = bool(pod.bound_leases) and not pod.ended and not pod.lease_use.has_released
+    has_bound_leases = bool(pod.bound_leases) and not pod.is_over and not pod.lease_use.has_released
     return {lock.parent for lock in pod.acquires} if may_need_leases(pod) or has_bound_leases else set()
 
 

@@ -237,7 +237,7 @@ class LostLeaseHandler:
     def _live_pod(self, uid: str) -> Pod | None:
         """Return the pod with this UID, or None if it is gone or has ended."""
         pod = self._cache.pod(self._pod_refs[uid]) if uid in self._pod_refs else None
-        return pod if pod and pod.uid == uid and not pod.ended else None
+        return pod if pod and pod.uid == uid and not pod.is_over else None
 
     def hear(self, ref: ObjectRef, event: Event) -> None:
         """Act on an event of an object's history, if it means that a pod has lost a lease."""
@@ -305,7 +305,7 @@ class LostLeaseHandler:
     async def _report_and_stop(self, ref: ObjectRef) -> None:
         """Write an Event for each lease that a pod has lost, and stop the pod if it must stop."""
         pod = self._cache.pod(ref)
-        if pod is None or pod.ended or pod.uid not in self._lost:
+        if pod is None or pod.is_over or pod.uid not in self._lost:
             return
         stop = stop_after_loss(pod)
         is_node_unready = pod.node in self._nodes

@@ -38,7 +38,7 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
     Where an annotation names no key, the pod's run stands for one. The pod does not say whether an object is keyed, so
     the result may have keys of objects that are not.
     """
-    if pod is None or pod.ended:
+    if pod is None or pod.is_over:
         return set()
     requested, namespace = pod.requested, pod.key.namespace
     refs = [target.ref(namespace) for target in (*requested.waits, *requested.arrives)]

@@ -4,6 +4,7 @@ Normally a pod's sidecar (its *keeper*) releases its leases. This module steps i
 lease records the UID of its pod. Once that pod has ended, was deleted, or was replaced by another of the same name, and
 its keeper has stopped, the lease is released. That applies only to pods known to be of this cluster: all other leases
 last for their TTL. The queued requests of ended pods are cancelled too. A *holding* is a lease or such a request.
+A force-deleted pod counts as deleted even while a finalizer keeps its object, as a Job with a `podFailurePolicy` does.
 
 A *bound* lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or
 one termination grace period after the pod has vanished without that report. With `early-release: ready`, it ends as
@@ -154,12 +155,12 @@ class LeaseReclaimer:
         is_replaced = before is not None and after is not None and before.uid != after.uid
         had_released = before is not None and before.lease_use.is_release_recorded
         has_just_released = after is not None and after.lease_use.is_release_recorded and not had_released
-        if after is not None and not (after.ended or is_replaced or has_just_released):
+        if after is not None and not (after.is_over or is_replaced or has_just_released):
             if any(_is_needless(holding, after) for holding in self._lease_index.of(ref)):
                 self._queue.add(ref)
             return
         # The pod has ended, is gone, or has released. If it had bound leases until now, keep them for the check.
-        if self._is_running and before and before.bound_leases and not before.ended and not had_released:
+        if self._is_running and before and before.bound_leases and not before.is_over and not had_released:
             self._annotated_leases.setdefault(ref, set()).update(self._leases_in_annotations(before))
         if self._lease_index.of(ref) or ref in self._annotated_leases:
             self._queue.add(ref)
@@ -179,7 +180,7 @@ class LeaseReclaimer:
         pod = self._cache.pod(holding.pod)
         if pod is not None:
             is_needless = _is_released(holding, pod) or _is_needless(holding, pod)
-            return not pod.ended and holding.uid in {"", pod.uid} and not is_needless
+            return not pod.is_over and holding.uid in {"", pod.uid} and not is_needless
         uid = self._unwatched.get(holding.pod)
         return uid is not None and holding.uid in {"", uid}
 
@@ -278,7 +279,7 @@ class LeaseReclaimer:
             pod = None if body is None else Pod.of(body)
         if pod is not None:
             self._known_pods.add(pod.uid, pod_ref)
-            if not pod.ended and self._cache.pod(pod_ref) is None:
+            if not pod.is_over and self._cache.pod(pod_ref) is None:
                 self._unwatched[pod_ref] = pod.uid
 
         delays = [await self._end_if_due(holding, pod) for holding in holdings]
@@ -317,7 +318,7 @@ class LeaseReclaimer:
         """
         if not self._is_located(holding):
             return False
-        if pod is None or pod.ended:
+        if pod is None or pod.is_over:
             return True
         return holding.uid != pod.uid and not holding.is_shared_name
 
@@ -337,7 +338,7 @@ class LeaseReclaimer:
                 if grace_left_s:
                     return grace_left_s
         else:
-            has_stopped = pod is not None and not pod.containers.keeper_runs
+            has_stopped = pod is not None and pod.ended and not pod.containers.keeper_runs
         if not has_stopped:
             # Wait while the keeper shows signs of life in Redis, and leave it a note that its pod is gone.
             keeper_alive_s = await self._store.run(presence.lives_for(lease.key.namespace, lease.uid))
@@ -403,4 +404,4 @@ def _is_cache_conclusive(holding: LeaseOrRequest, pod: Pod | None) -> bool:
     is_request = not holding.token  # only a lease has a fencing token
     if pod is None or is_request or holding.uid != pod.uid:
         return False
-    return pod.ended or _is_released(holding, pod)
+    return pod.is_over or _is_released(holding, pod)

@@ -158,6 +158,10 @@ class Cluster:
         with suppress(asyncio.CancelledError):
             await running
         pod = self._pod(name)
+        if pod.has_vanished:  # its node is lost, so no kubelet reports its end
+            self._states[name] = "vanished"
+            self.finish(name)
+            return
         if not pod.ended:
             await asyncio.sleep(1)
             reason = self.world.pod(name)["metadata"]["annotations"].get(STOPPED, "")

@@ -5,6 +5,7 @@ import asyncio
 from konductor_core.values.durations import PARKED_TTL, SECOND
 from tests.controller.wiring.waiting.revisions import owned_by, revision
 from tests.controller.wiring.waiting.shop import set_job
+from tests.controller.wiring.world import FORCE_DELETED
 
 BARE = {"sidecar": "false"}
 _LOST = "deleted LeaseLost"
@@ -242,6 +243,16 @@ async def silent_holder(cluster):
     cluster.complete("silent")
 
 
+async def lost_node(cluster):
+    """Holders on a lost node are force-deleted, and a finalizer keeps their objects. The next pods get the locks."""
+    for name, annotations in (("bound", BARE), ("renewed", {"wait_mode": "init"})):
+        await cluster.apply(f"mutex/{name}")
+        cluster.add_pod(name, acquire_mutex=name, life="runs on", ends="vanished", **annotations)
+        await cluster.reached("running", name)
+        cluster.add_pod(f"after-{name}", acquire_mutex=name, after=[name], **BARE)
+        cluster.world.change_pod(name, FORCE_DELETED)
+
+
 STORIES = [
     long_queue,
     stages,
@@ -257,4 +268,5 @@ STORIES = [
     passed_waits,
     deletions,
     silent_holder,
+    lost_node,
 ]
