@@ -13,7 +13,7 @@
 -- `finish` ends the call: it grants free permits to waiters, and saves and announces what has changed.
 
 --@import finish: finish, next_moment
---@import journal: record
+--@import journal: record, save
 --@import key_lists: key_lists
 --@import keys: keys
 --@import lasting_keys: lasting_keys
@@ -88,6 +88,11 @@ local function create(object, owner, spec, event)
   end
   if not former then
     keys.wake_waiters(object) -- of a replaced object's keys, which the new epoch forgets
+  end
+  if former and spec.keyttl and not key_lists.keep_bound(object.meta) then
+    -- The epoch begins only in the last call, so that a client that dies now leaves the rest to the next definition.
+    save(object)
+    return UNFINISHED, owner
   end
   local follows_deleted_resource = former and not object.epoch
   if follows_deleted_resource and spec.keyttl then

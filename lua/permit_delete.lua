@@ -1,6 +1,6 @@
--- Deletes an object and ends its leases. Those of a custom resource stay for a minute, for one that replaces it. Its
--- waiters are told, and continue to wait for a new one. `is_mirror` says that a user has deleted the custom resource
--- that showed an object of koncli or the library.
+-- Deletes an object and ends its leases. Those of a custom resource stay for one that replaces it: for a minute, or
+-- for a day if they are bound to a pod. Its waiters are told, and continue to wait for a new one. `is_mirror` says that
+-- a user has deleted the custom resource that showed an object of koncli or the library.
 -- KEY: object
 -- ARGV: request owner is_mirror?
 -- REPLY: code next_change_ms owner

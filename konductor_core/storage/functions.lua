@@ -1,5 +1,5 @@
-#!lua name=konductor_73a100e417
-local LIBRARY = 'konductor_73a100e417'
+#!lua name=konductor_8b8f09bb2d
+local LIBRARY = 'konductor_8b8f09bb2d'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -32,6 +32,7 @@ local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for la
 local PAGE = 25
 local LONGEST_TEXT = 16777216
 local MEMORY_TTL_TEXT, WAITER_TTL_TEXT = MEMORY_TTL .. '', WAITER_TTL .. ''
+local BOUND_LEASE_TTL = 86400000
 local SMALL_TEXTS, SMALL_NUMBERS = {}, {}
 for number = -2, PAGE do
   SMALL_TEXTS[number], SMALL_NUMBERS[number .. ''] = number .. '', number
@@ -694,7 +695,11 @@ end
 local function lasting_key(parent)
   return parent .. ':lasting'
 end
+local function bound_key(parent)
+  return parent .. ':bound'
+end
 key_lists.keys_key, key_lists.ends_key, key_lists.lasting_key = keys_key, ends_key, lasting_key
+key_lists.bound_key = bound_key
 local function wanted_key(object)
   return object.meta .. ':wanted'
 end
@@ -729,7 +734,7 @@ function key_lists.leave(parent, moment)
 end
 key_lists.end_with_last_key = end_with_last_key
 function key_lists.clear(parent)
-  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent))
+  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent), bound_key(parent))
 end
 function key_lists.remove(parent, key)
   call('ZREM', keys_key(parent), key)
@@ -936,25 +941,50 @@ end
 local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
+local function keep_key(parent, key)
+  local meta = parent .. '/' .. key
+  end_parts({meta, meta .. ':leases', meta .. ':weights', meta .. ':events'}, math.huge)
+  call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
+  call('ZADD', keys_key(parent), '+inf', key)
+  call('ZADD', ends_key(parent), 'XX', '+inf', key)
+end
 function key_lists.keep_paused(object)
   for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
     local meta = meta_of(object.id .. '/' .. key)
     if end_of_pause(call('HGET', meta, 'paused')) == math.huge then
-      for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
-        call('PERSIST', meta .. part)
-      end
-      call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
-      call('ZADD', keys_key(object.meta), '+inf', key)
+      keep_key(object.meta, key)
     end
   end
 end
-local function end_leases(meta, holders)
+function key_lists.end_lease_parts(meta, holder, moment)
+  end_parts({meta .. ':lease:' .. holder, acquire_keys(meta, holder)}, moment)
+end
+function key_lists.keep_bound(parent)
+  local rows = members(bound_key(parent), 0, ENDLESS_BATCH, 'WITHSCORES')
+  for i = 1, #rows, 2 do
+    local entry, given_expiry = rows[i], rows[i + 1]
+    call('ZREM', bound_key(parent), entry)
+    local key, holder = string.match(entry, '^([^\n]*)\n?(.*)')
+    local meta = parent .. '/' .. key
+    if call('ZSCORE', meta .. ':leases', holder) == given_expiry then
+      key_lists.end_lease_parts(meta, holder, math.huge)
+      call('ZADD', meta .. ':leases', '+inf', holder)
+      keep_key(parent, key)
+    end
+  end
+  return #rows < 2 * ENDLESS_BATCH
+end
+local function end_leases(parent, key, holders, may_be_replaced)
+  local meta = parent .. '/' .. key
   for _, holder in ipairs(holders) do
-    local is_bound_to_pod = call('HGET', meta .. ':lease:' .. holder, 'grace')
-    local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
+    local expiry = NOW
+    if may_be_replaced and call('HGET', meta .. ':lease:' .. holder, 'grace') then -- only a bound lease has this field
+      expiry = NOW + BOUND_LEASE_TTL
+      call('ZADD', bound_key(parent), text(expiry), key .. '\n' .. holder)
+      end_at(bound_key(parent), expiry)
+    end
+    key_lists.end_lease_parts(meta, holder, expiry)
     call('ZADD', meta .. ':leases', text(expiry), holder)
-    call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-    call('UNLINK', acquire_keys(meta, holder)) -- the lists of the pods and clients that share the lease
   end
   call('HDEL', meta, 'calm')
 end
@@ -970,14 +1000,14 @@ local function end_key(parent, key, meta)
   end
   call('ZADD', keys_key(parent), expiry, key)
 end
-function key_lists.end_endless(object)
+function key_lists.end_endless(object, may_be_replaced)
   repeat
     local endless_keys = endless(keys_key(object.meta))
     for _, key in ipairs(endless_keys) do
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
       if #holders > 0 then
-        end_leases(meta, holders)
+        end_leases(object.meta, key, holders, may_be_replaced)
       else
         end_key(object.meta, key, meta)
         STEPS = STEPS - #PARTS -- a command for each
@@ -2621,18 +2651,22 @@ local function note_span(object, moment)
     object.span = math.max(object.span or 0, moment - NOW)
   end
 end
-local function keep_endless(object, redis_key)
+local function ttl_after_deletion(object, holder)
+  local is_bound_to_pod = call('HGET', lease_key(object, holder), 'grace')
+  return is_bound_to_pod and BOUND_LEASE_TTL or MEMORY_TTL
+end
+local function keep_endless(object, holder, redis_key)
   local exists = object.epoch
   if exists then
     call('PERSIST', redis_key)
   else
-    call('PEXPIRE', redis_key, MEMORY_TTL)
+    call('PEXPIRE', redis_key, ttl_after_deletion(object, holder))
   end
 end
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
   if moment == math.huge then
-    keep_endless(object, lease_hash)
+    keep_endless(object, holder, lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
     call('PEXPIREAT', lease_hash, text(moment))
@@ -2754,7 +2788,8 @@ lib[111] = moment_after
 lib[112] = moment_for
 lib[113] = set_expiry
 lib[114] = set_permits
-lib[115] = ttl_for
+lib[115] = ttl_after_deletion
+lib[116] = ttl_for
 end
 do
 local LONGEST_OUTAGE = lib[78]
@@ -2830,16 +2865,16 @@ function acquires.keep(lease)
   end
   for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
     if last.ends == math.huge then
-      keep_endless(lease.object, key) -- removes the TTL, unless the object was deleted
+      keep_endless(lease.object, lease.holder, key) -- removes the TTL, unless the object was deleted
     else
       call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
     end
   end
 end
-lib[116] = acquires
+lib[117] = acquires
 end
 do
-local acquires = lib[116]
+local acquires = lib[117]
 local keep_spare, prolong_spare, read_pulse = lib[79], lib[81], lib[82]
 local moment_after, set_expiry = lib[111], lib[113]
 local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[70], lib[71], lib[72],
@@ -3229,11 +3264,11 @@ function membership.list(lease)
   end
   return texts
 end
-lib[117] = membership
+lib[118] = membership
 end
 do
 local MEMBERS_LIMIT = lib[71]
-local membership = lib[117]
+local membership = lib[118]
 local STEPS_LISTED = 100
 local LEFT_PODS_LISTED = 20
 local LINES_PER_ITERATION = 20
@@ -3368,12 +3403,12 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = line
   end
 end
-lib[118] = hold_pods
+lib[119] = hold_pods
 end
 do
-local hold_pods = lib[118]
+local hold_pods = lib[119]
 local HISTORY_LENGTH = lib[27]
-local membership = lib[117]
+local membership = lib[118]
 local hold_key, holds_key, meta_of, split_id = lib[9], lib[10], lib[15], lib[23]
 local lifecycle, object_named = lib[100], lib[103]
 local FIELDS, records = lib[1], lib[2]
@@ -3656,14 +3691,14 @@ function hold_records.restore(hold)
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
-lib[119] = hold_records
+lib[120] = hold_records
 end
 do
-local hold_pods = lib[118]
-local hold_records = lib[119]
+local hold_pods = lib[119]
+local hold_records = lib[120]
 local record = lib[35]
 local member_name = lib[75]
-local membership = lib[117]
+local membership = lib[118]
 local holds_key = lib[10]
 local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
@@ -3861,13 +3896,13 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[120] = holds
+lib[121] = holds
 end
 do
-local hold_records = lib[119]
-local holds = lib[120]
+local hold_records = lib[120]
+local holds = lib[121]
 local record, set = lib[35], lib[37]
-local membership = lib[117]
+local membership = lib[118]
 local lease_key = lib[14]
 local in_use, lifecycle = lib[98], lib[100]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
@@ -3931,7 +3966,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[121] = max_hold
+lib[122] = max_hold
 end
 do
 local set = lib[37]
@@ -3969,7 +4004,7 @@ end
 function newest.stops(object, token)
   return object.conflict == 'Replace' and newest.of(object).stops == token
 end
-lib[122] = newest
+lib[123] = newest
 end
 do
 local is_uninvited = lib[66]
@@ -4200,24 +4235,24 @@ local function promote(object)
     end
   end
 end
-lib[123] = confirm
-lib[124] = followers_of
-lib[125] = forget_waiter
-lib[126] = gone_from
-lib[127] = invite_back
-lib[128] = leave_queue
-lib[129] = order_of
-lib[130] = promote
-lib[131] = is_listening
-lib[132] = read_request
-lib[133] = request_of
-lib[134] = waiter_row
-lib[135] = wake_followers
+lib[124] = confirm
+lib[125] = followers_of
+lib[126] = forget_waiter
+lib[127] = gone_from
+lib[128] = invite_back
+lib[129] = leave_queue
+lib[130] = order_of
+lib[131] = promote
+lib[132] = is_listening
+lib[133] = read_request
+lib[134] = request_of
+lib[135] = waiter_row
+lib[136] = wake_followers
 end
 do
 local namespace_of = lib[17]
 local head_of, terms_of = lib[97], lib[106]
-local request_of = lib[133]
+local request_of = lib[134]
 local shares = lib[69]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -4322,16 +4357,16 @@ local function has_contender(object, holder)
     or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
     or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
-lib[136] = BACKFILL_SCAN
-lib[137] = has_contender
-lib[138] = next_contender
+lib[137] = BACKFILL_SCAN
+lib[138] = has_contender
+lib[139] = next_contender
 end
 do
 local record, set, wake = lib[35], lib[37], lib[38]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
 local drop_lease, entry_of, head_of, object_named, terms_of = lib[92], lib[94], lib[97], lib[103], lib[106]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[125], lib[126], lib[127],
-  lib[131], lib[132]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[126], lib[127], lib[128],
+  lib[132], lib[133]
 local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
 local CHECKED_AT_ONCE = 500 -- claims
@@ -4456,20 +4491,20 @@ local function stand_guard(object, asks_in)
   try('HSET', object.meta, 'guarded', text(NOW + latest))
   return latest
 end
-lib[139] = call_guard
-lib[140] = check_grants
-lib[141] = note_offer
-lib[142] = stand_guard
-lib[143] = test_next_waiters
+lib[140] = call_guard
+lib[141] = check_grants
+lib[142] = note_offer
+lib[143] = stand_guard
+lib[144] = test_next_waiters
 end
 do
-local next_contender = lib[138]
+local next_contender = lib[139]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of, lease_key, namespace_of, request_key = lib[7], lib[14], lib[17], lib[19]
-local newest = lib[122]
+local newest = lib[123]
 local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[94], lib[95], lib[96], lib[99],
   lib[103], lib[106]
-local leave_queue, order_of, promote = lib[128], lib[129], lib[130]
+local leave_queue, order_of, promote = lib[129], lib[130], lib[131]
 local shares = lib[69]
 local slot_pauses = lib[85]
 local function is_narrower(one, other)
@@ -4671,13 +4706,13 @@ local function settle(request, served_object)
   end
   return false, move(request, places, places[#places].object)
 end
-lib[144] = enter_queue
-lib[145] = is_placed
-lib[146] = mark_waiter
-lib[147] = places_for
-lib[148] = settle
-lib[149] = stands_in
-lib[150] = sticking_point
+lib[145] = enter_queue
+lib[146] = is_placed
+lib[147] = mark_waiter
+lib[148] = places_for
+lib[149] = settle
+lib[150] = stands_in
+lib[151] = sticking_point
 end
 do
 local pod_fields = lib[67]
@@ -4686,9 +4721,9 @@ local key_lists = lib[46]
 local MEMBER, MEMBERS_LIMIT = lib[70], lib[71]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[13], lib[14], lib[19], lib[20], lib[25]
 local entry_of, object_named, terms_of = lib[94], lib[103], lib[106]
-local enter_queue, is_placed, places_for, stands_in = lib[144], lib[145], lib[147], lib[149]
+local enter_queue, is_placed, places_for, stands_in = lib[145], lib[146], lib[148], lib[150]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[124], lib[128], lib[132], lib[135]
+local followers_of, leave_queue, read_request, wake_followers = lib[125], lib[129], lib[133], lib[136]
 local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
@@ -4912,17 +4947,17 @@ local function join_queues(request, stored)
     end
   end
 end
-lib[151] = await_creation
-lib[152] = challenge
-lib[153] = drop_outdated
-lib[154] = follow
-lib[155] = join_queues
-lib[156] = keep_request
-lib[157] = leader_of
-lib[158] = leave_queues
-lib[159] = conflict_fields
-lib[160] = pass_place
-lib[161] = use_reservation
+lib[152] = await_creation
+lib[153] = challenge
+lib[154] = drop_outdated
+lib[155] = follow
+lib[156] = join_queues
+lib[157] = keep_request
+lib[158] = leader_of
+lib[159] = leave_queues
+lib[160] = conflict_fields
+lib[161] = pass_place
+lib[162] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -4975,14 +5010,14 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[162] = competitors
+lib[163] = competitors
 end
 do
-local competitors = lib[162]
-local leader_of = lib[157]
+local competitors = lib[163]
+local leader_of = lib[158]
 local is_parked = lib[13]
-local newest = lib[122]
-local read_request = lib[132]
+local newest = lib[123]
+local read_request = lib[133]
 local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -5113,18 +5148,18 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[163] = ages
+lib[164] = ages
 end
 do
-local ages = lib[163]
-local competitors = lib[162]
-local conflict_fields, leave_queues = lib[159], lib[158]
-local holds = lib[120]
+local ages = lib[164]
+local competitors = lib[163]
+local conflict_fields, leave_queues = lib[160], lib[159]
+local holds = lib[121]
 local record, wake = lib[35], lib[38]
-local membership = lib[117]
+local membership = lib[118]
 local request_key = lib[19]
-local newest = lib[122]
-local read_request, wake_followers = lib[132], lib[135]
+local newest = lib[123]
+local read_request, wake_followers = lib[133], lib[136]
 local memory_key, recall = lib[40], lib[42]
 local WEEK = 604800000 -- ms
 local conflicts = {}
@@ -5303,14 +5338,14 @@ function conflicts.enter(request)
     conflicts.keep_entrant(object, request)
   end
 end
-lib[164] = conflicts
+lib[165] = conflicts
 end
 do
-local leave_queues = lib[158]
+local leave_queues = lib[159]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of = lib[7]
 local entry_of, is_too_large, object_named = lib[94], lib[99], lib[103]
-local leave_queue, request_of = lib[128], lib[133]
+local leave_queue, request_of = lib[129], lib[134]
 local BATCH = 500 -- waiters that are read at once
 local function must_ask_again(object, request)
   local is_unjudged = object.conflict and not request.competitor
@@ -5365,21 +5400,21 @@ local function eject_all(object)
     end
   end
 end
-lib[165] = eject_all
+lib[166] = eject_all
 end
 do
-local check_grants, note_offer = lib[140], lib[141]
-local conflicts = lib[164]
-local BACKFILL_SCAN, next_contender = lib[136], lib[138]
-local eject_all = lib[165]
+local check_grants, note_offer = lib[141], lib[142]
+local conflicts = lib[165]
+local BACKFILL_SCAN, next_contender = lib[137], lib[139]
+local eject_all = lib[166]
 local set, wake = lib[37], lib[38]
 local key_lists = lib[46]
-local grant, moment_after, ttl_for = lib[109], lib[111], lib[115]
+local grant, moment_after, ttl_for = lib[109], lib[111], lib[116]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
 local entry_of, in_use, object_named, terms_of = lib[94], lib[98], lib[103], lib[106]
-local mark_waiter, settle = lib[146], lib[148]
+local mark_waiter, settle = lib[147], lib[149]
 local plain = lib[65]
-local leave_queue, promote, read_request, wake_followers = lib[128], lib[130], lib[132], lib[135]
+local leave_queue, promote, read_request, wake_followers = lib[129], lib[131], lib[133], lib[136]
 local shares = lib[69]
 local FEATURES_OF_MESSAGE = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, defaultkeyttl = true, done = true, keyttl = true,
@@ -5503,16 +5538,16 @@ local function serve()
     end
   until not must_repeat
 end
-lib[166] = serve
+lib[167] = serve
 end
 do
-local call_guard, test_next_waiters = lib[139], lib[143]
+local call_guard, test_next_waiters = lib[140], lib[144]
 local announce, set, wake = lib[28], lib[37], lib[38]
-local max_hold = lib[121]
+local max_hold = lib[122]
 local request_key = lib[19]
 local conclude, head_of, in_use, next_expiry, terms_of = lib[91], lib[97], lib[98], lib[101], lib[106]
 local slot_pauses = lib[85]
-local serve = lib[166]
+local serve = lib[167]
 local WATCHERS = 6
 local STAGGER = 25 -- ms between the looks of one watcher and the next
 local NEVER = -1 -- in place of the ms until a look
@@ -5617,23 +5652,24 @@ local function finish()
     end
   end
 end
-lib[167] = WATCHERS
-lib[168] = finish
-lib[169] = look_again
-lib[170] = next_moment
-lib[171] = note_look
+lib[168] = WATCHERS
+lib[169] = finish
+lib[170] = look_again
+lib[171] = next_moment
+lib[172] = note_look
 end
 do
-local competitors = lib[162]
+local competitors = lib[163]
 local record, save, wake = lib[35], lib[36], lib[38]
 local key_lists = lib[46]
 local keys = lib[51]
-local acquire_keys, index_key, lease_key = lib[3], lib[12], lib[14]
+local ttl_after_deletion = lib[115]
+local index_key, lease_key = lib[12], lib[14]
 local pauses = lib[84]
-local drop_lease, lifecycle = lib[92], lib[100]
+local drop_lease, in_use, lifecycle = lib[92], lib[98], lib[100]
 local plain = lib[65]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[128]
+local leave_queue = lib[129]
 local next_epoch, recall, remember = lib[41], lib[42], lib[45]
 local shares = lib[69]
 local slots = lib[86]
@@ -5693,16 +5729,19 @@ function lifecycle.dismiss_queue(object, message)
     end
   end)
 end
-local function run_on_endless_leases(object, command, ...)
-  local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
-  if #holders >= ENDLESS_KEPT then
-    return false
+local function endless_holders(object)
+  return members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
+end
+local function ttl_of_remains(object)
+  if call('ZCARD', key_lists.bound_key(object.meta)) > 0 then
+    return BOUND_LEASE_TTL
   end
-  for _, holder in ipairs(holders) do
-    local acquires_by_end, acquires_by_client = acquire_keys(object.meta, holder)
-    run_on_each({lease_key(object, holder), acquires_by_end, acquires_by_client}, command, ...)
+  local max_hold = tonumber(object.features.maxhold)
+  local _, busy_key_count = key_lists.counts(object.meta)
+  if max_hold and in_use(object) + busy_key_count > 0 then
+    return math.min(max_hold + MEMORY_TTL, BOUND_LEASE_TTL)
   end
-  return true
+  return MEMORY_TTL
 end
 local function strip_hash(object)
   local former = lifecycle.former_epoch(object)
@@ -5720,16 +5759,23 @@ local function strip_hash(object)
   end
 end
 function lifecycle.leave_leases(object)
-  if not run_on_endless_leases(object, 'PEXPIRE', MEMORY_TTL) then
+  local holders = endless_holders(object)
+  if #holders >= ENDLESS_KEPT then
     return false
   end
-  if object.keyed and not key_lists.end_endless(object) then
+  if object.keyed and not key_lists.end_endless(object, true) then
     return false
+  end
+  local ttl = ttl_of_remains(object)
+  for _, holder in ipairs(holders) do
+    local lease_ttl = ttl_after_deletion(object, holder)
+    key_lists.end_lease_parts(object.meta, holder, NOW + lease_ttl)
+    ttl = math.max(ttl, lease_ttl)
   end
   strip_hash(object)
-  run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
+  run_on_each(holding_parts(object), 'PEXPIRE', text(ttl))
   call('SREM', index_key(), object.id)
-  key_lists.leave(object.meta, NOW + MEMORY_TTL)
+  key_lists.leave(object.meta, NOW + ttl)
   return true
 end
 function lifecycle.keep_left_leases(object, lease_end)
@@ -5748,12 +5794,13 @@ function lifecycle.former_epoch(object)
   return call('HGET', object.meta, 'former') or object.epoch
 end
 local function take_over_leases(object, former)
-  for _, holder in ipairs(members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)) do
-    if not call('HGET', lease_key(object, holder), 'token') then
-      drop_lease(object, holder)
+  for _, holder in ipairs(endless_holders(object)) do
+    if call('HGET', lease_key(object, holder), 'token') then
+      key_lists.end_lease_parts(object.meta, holder, math.huge)
+    else
+      drop_lease(object, holder) -- its hash has expired after its minute, while a pod's lease kept the object
     end
   end
-  run_on_endless_leases(object, 'PERSIST')
   run_on_each(holding_parts(object), 'PERSIST')
   key_lists.end_with_last_key(object.meta)
   call('HSET', object.meta, 'former', former)
@@ -6049,20 +6096,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, NOW_TEXT)
   return {'released', NO_NEXT_CHANGE}
 end
-lib[172] = acquire_shortcut
-lib[173] = release_shortcut
+lib[173] = acquire_shortcut
+lib[174] = release_shortcut
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local announce, record = lib[28], lib[35]
 local USES = lib[50]
 local client_of = lib[72]
-local membership = lib[117]
+local membership = lib[118]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
 local conclude, object_for, return_lease = lib[91], lib[102], lib[105]
-local forget_waiter = lib[125]
+local forget_waiter = lib[126]
 local recall, recall_reply, remember = lib[42], lib[43], lib[45]
-local release_shortcut = lib[173]
+local release_shortcut = lib[174]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
@@ -6197,18 +6244,18 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local keep_spare = lib[79]
-local hold_pods = lib[118]
-local hold_records = lib[119]
+local hold_pods = lib[119]
+local hold_records = lib[120]
 local announce = lib[28]
 local USES = lib[50]
 local moment_after, set_expiry = lib[111], lib[113]
-local max_hold = lib[121]
+local max_hold = lib[122]
 local client_of = lib[72]
-local membership = lib[117]
+local membership = lib[118]
 local STARTED, conclude, lifecycle, object_for = lib[89], lib[91], lib[100], lib[102]
-local confirm = lib[123]
+local confirm = lib[124]
 local function renew_alone(lease, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
@@ -6315,7 +6362,8 @@ end)
 end
 do
 local set_expiry = lib[113]
-local membership = lib[117]
+local membership = lib[118]
+local lifecycle = lib[100]
 local binding = {}
 function binding.mark(lease, grace, installation)
   membership.set(lease, 'grace', text(grace))
@@ -6323,24 +6371,25 @@ function binding.mark(lease, grace, installation)
 end
 function binding.bind(lease, member, grace, installation)
   local object = lease.object
+  binding.mark(lease, grace, installation) -- first, because `grace` decides how long the lease outlasts a deletion
   if lease.only_member == member then
     set_expiry(object, lease.holder, math.huge)
   else
     membership.renew(lease, member, math.huge)
   end
-  binding.mark(lease, grace, installation)
+  lifecycle.keep_left_leases(object, NOW + BOUND_LEASE_TTL) -- if its custom resource was deleted
   object.span = nil
 end
-lib[174] = binding
+lib[175] = binding
 end
 do
-local binding = lib[174]
-local finish = lib[168]
+local binding = lib[175]
+local finish = lib[169]
 local moment_after, set_expiry = lib[111], lib[113]
-local membership = lib[117]
-local newest = lib[122]
+local membership = lib[118]
+local newest = lib[123]
 local check_count, entry_of, object_named = lib[90], lib[94], lib[103]
-local confirm = lib[123]
+local confirm = lib[124]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
@@ -6388,9 +6437,9 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local binding = lib[174]
-local finish = lib[168]
-local membership = lib[117]
+local binding = lib[175]
+local finish = lib[169]
+local membership = lib[118]
 local check_count, lifecycle, object_named = lib[90], lib[100], lib[103]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local MOST_HOLDERS = 3
@@ -6483,11 +6532,11 @@ operation('permit_retain', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local record = lib[35]
-local membership = lib[117]
+local membership = lib[118]
 local object_of_key, return_lease = lib[104], lib[105]
-local forget_waiter = lib[125]
+local forget_waiter = lib[126]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -6531,12 +6580,12 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[168]
-local hold_records = lib[119]
-local holds = lib[120]
+local finish = lib[169]
+local hold_records = lib[120]
+local holds = lib[121]
 local USES = lib[50]
 local moment_after = lib[111]
-local membership = lib[117]
+local membership = lib[118]
 local object_for = lib[102]
 local function keep(hold, callers_seen)
   if hold.state == 'active' then
@@ -6579,10 +6628,10 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[168]
-local hold_pods = lib[118]
-local hold_records = lib[119]
-local holds = lib[120]
+local finish = lib[169]
+local hold_pods = lib[119]
+local hold_records = lib[120]
+local holds = lib[121]
 local USES = lib[50]
 local object_for = lib[102]
 local FIELDS, records = lib[1], lib[2]
@@ -6614,7 +6663,7 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local record = lib[35]
 local object_of_key = lib[104]
 local recall_reply, remember = lib[43], lib[45]
@@ -6632,8 +6681,8 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[168]
-local max_hold = lib[121]
+local finish = lib[169]
+local max_hold = lib[122]
 local lease_key = lib[14]
 local object_of_key = lib[104]
 operation('permit_time_left', FREES, function()
@@ -6650,17 +6699,17 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[162]
-local finish, next_moment = lib[168], lib[170]
-local hold_records = lib[119]
+local competitors = lib[163]
+local finish, next_moment = lib[169], lib[171]
+local hold_records = lib[120]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local membership = lib[117]
+local membership = lib[118]
 local lease_key = lib[14]
 local pauses = lib[84]
 local in_use, object_for = lib[98], lib[102]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[124], lib[133], lib[134]
+local followers_of, request_of, waiter_row = lib[125], lib[134], lib[135]
 local shares = lib[69]
 local MOST_NAMESPACES = 100
 local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
@@ -6804,7 +6853,7 @@ do
 local listeners_of = lib[56]
 local awaited_key, meta_of = lib[5], lib[15]
 local records = lib[2]
-local read_request, waiter_row = lib[132], lib[134]
+local read_request, waiter_row = lib[133], lib[135]
 local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
@@ -6855,7 +6904,7 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local membership = lib[117]
+local membership = lib[118]
 local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
 local scripts = {}
 function scripts.is_script(request)
@@ -6889,21 +6938,21 @@ function scripts.remove_ended(request, lease)
     membership.leave(lease, rival)
   end
 end
-lib[175] = scripts
+lib[176] = scripts
 end
 do
-local acquires = lib[116]
-local has_contender = lib[137]
+local acquires = lib[117]
+local has_contender = lib[138]
 local is_uninvited, pod_fields = lib[66], lib[67]
 local record, wake = lib[35], lib[38]
-local moment_for, set_expiry, set_permits, ttl_for = lib[112], lib[113], lib[114], lib[115]
+local moment_for, set_expiry, set_permits, ttl_for = lib[112], lib[113], lib[114], lib[116]
 local client_of = lib[72]
-local membership = lib[117]
+local membership = lib[118]
 local alive_key, is_parked, request_key = lib[4], lib[13], lib[19]
-local newest = lib[122]
+local newest = lib[123]
 local end_lease, entry_of, fits, is_too_large = lib[93], lib[94], lib[96], lib[99]
-local confirm = lib[123]
-local scripts = lib[175]
+local confirm = lib[124]
+local scripts = lib[176]
 local function first_item(request, test)
   local items = request.items
   for i = 1, #items do -- an acquire runs this loop up to ten times, and `ipairs` would treble its cost
@@ -7116,13 +7165,13 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[176] = first_item
-lib[177] = is_of_predecessor
-lib[178] = keep_all
-lib[179] = lease_of
+lib[177] = first_item
+lib[178] = is_of_predecessor
+lib[179] = keep_all
+lib[180] = lease_of
 end
 do
-local use_reservation = lib[161]
+local use_reservation = lib[162]
 local MAKES = lib[48]
 local member_name = lib[75]
 local id_of, request_key = lib[11], lib[19]
@@ -7195,10 +7244,10 @@ local function read_arguments()
   use_reservation(request) -- at a rate limit, a pod takes over what its parked request has got
   return request
 end
-lib[180] = read_arguments
+lib[181] = read_arguments
 end
 do
-local BACKFILL_SCAN = lib[136]
+local BACKFILL_SCAN = lib[137]
 local namespace_of = lib[17]
 local in_use = lib[98]
 local shares = lib[69]
@@ -7282,14 +7331,14 @@ local function retry_after(request)
   end
   return nil
 end
-lib[181] = retry_after
+lib[182] = retry_after
 end
 do
-local stand_guard = lib[142]
-local look_again, note_look = lib[169], lib[171]
-local retry_after = lib[181]
-local first_item = lib[176]
-local holds = lib[120]
+local stand_guard = lib[143]
+local look_again, note_look = lib[170], lib[172]
+local retry_after = lib[182]
+local first_item = lib[177]
+local holds = lib[121]
 local moment_for = lib[112]
 local lease_key, namespace_of = lib[14], lib[17]
 local STARTED, entry_of, in_use = lib[89], lib[94], lib[98]
@@ -7372,34 +7421,34 @@ local function reply_without_grant(request, code, object, next_change, winner)
   local reply = records.append({code, next_change}, request.remarks or {})
   return records.append(reply, describe_obstacle(request, code, object, rank, winner))
 end
-lib[182] = reply_to_grant
-lib[183] = reply_without_grant
+lib[183] = reply_to_grant
+lib[184] = reply_without_grant
 end
 do
-local read_arguments = lib[180]
-local reply_to_grant, reply_without_grant = lib[182], lib[183]
-local ages = lib[163]
-local conflicts = lib[164]
-local has_contender = lib[137]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[152], lib[153], lib[154],
-  lib[155], lib[156], lib[157]
-local finish = lib[168]
+local read_arguments = lib[181]
+local reply_to_grant, reply_without_grant = lib[183], lib[184]
+local ages = lib[164]
+local conflicts = lib[165]
+local has_contender = lib[138]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[153], lib[154], lib[155],
+  lib[156], lib[157], lib[158]
+local finish = lib[169]
 local is_uninvited = lib[66]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[176], lib[177], lib[178], lib[179]
-local holds = lib[120]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[177], lib[178], lib[179], lib[180]
+local holds = lib[121]
 local announce, record = lib[28], lib[35]
 local key_lists = lib[46]
 local add_lease, describe_lease, grant, moment_for = lib[107], lib[108], lib[109], lib[112]
-local max_hold = lib[121]
+local max_hold = lib[122]
 local is_parked = lib[13]
 local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[89], lib[91],
   lib[94], lib[96], lib[97], lib[99], lib[100], lib[105]
-local stands_in = lib[149]
+local stands_in = lib[150]
 local plain = lib[65]
 local note_pod = lib[68]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[125], lib[128], lib[132], lib[135]
-local acquire_shortcut = lib[172]
-local serve = lib[166]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[126], lib[129], lib[133], lib[136]
+local acquire_shortcut = lib[173]
+local serve = lib[167]
 local AT_ONCE_FEATURES = {cap = true, defaultkeyttl = true, keyttl = true, window = true}
 local NO_NEXT_CHANGE = -1
 local function would_never_end(request, object)
@@ -7680,15 +7729,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[160]
-local finish = lib[168]
+local pass_place = lib[161]
+local finish = lib[169]
 local record = lib[35]
 local key_lists = lib[46]
-local membership = lib[117]
+local membership = lib[118]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
 local check_count, entry_of, object_named, object_of_key, return_lease = lib[90], lib[94], lib[103], lib[104],
   lib[105]
-local leave_queue = lib[128]
+local leave_queue = lib[129]
 local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
 local function give_up_lease(object, entry, request_id, member)
   if not call('ZSCORE', object.leases, entry) then
@@ -7751,16 +7800,16 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local conflicts = lib[164]
-local await_creation = lib[151]
-local WATCHERS, finish, look_again, note_look = lib[167], lib[168], lib[169], lib[171]
+local conflicts = lib[165]
+local await_creation = lib[152]
+local WATCHERS, finish, look_again, note_look = lib[168], lib[169], lib[170], lib[172]
 local is_uninvited = lib[66]
 local key_lists = lib[46]
 local moment_for, set_expiry = lib[112], lib[113]
 local is_parked, lease_key, request_key, sequence_key = lib[13], lib[14], lib[19], lib[20]
 local entry_of, object_named = lib[94], lib[103]
-local stands_in, sticking_point = lib[149], lib[150]
-local read_request = lib[132]
+local stands_in, sticking_point = lib[150], lib[151]
+local read_request = lib[133]
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
@@ -7950,16 +7999,16 @@ end)
 end
 do
 local pod_fields = lib[67]
-local hold_records = lib[119]
+local hold_records = lib[120]
 local save, set, wake = lib[36], lib[37], lib[38]
 local MAKES = lib[48]
 local add_lease, moment_after, set_permits = lib[107], lib[111], lib[114]
 local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[70], lib[71], lib[72], lib[75]
-local membership = lib[117]
+local membership = lib[118]
 local lease_key, split_id = lib[14], lib[23]
 local drop_lease, object_named = lib[92], lib[103]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[128]
+local leave_queue = lib[129]
 local recall = lib[42]
 local lost_leases = {}
 function lost_leases.check(leases)
@@ -8074,13 +8123,13 @@ function lost_leases.bring_back_bound(new_object, leases)
     end
   end
 end
-lib[184] = lost_leases
+lib[185] = lost_leases
 end
 do
 local save, set = lib[36], lib[37]
 local MAKES = lib[48]
-local lost_leases = lib[184]
-local membership = lib[117]
+local lost_leases = lib[185]
+local membership = lib[118]
 local object_named = lib[103]
 local slots = lib[86]
 local placeholders = {}
@@ -8139,15 +8188,15 @@ function placeholders.add_missing(opened_object, list)
   end
   return count
 end
-lib[185] = placeholders
+lib[186] = placeholders
 end
 do
-local finish, next_moment = lib[168], lib[170]
-local record = lib[35]
+local finish, next_moment = lib[169], lib[171]
+local record, save = lib[35], lib[36]
 local key_lists = lib[46]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[184]
+local lost_leases = lib[185]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
 local lifecycle, object_of_key = lib[100], lib[104]
@@ -8200,6 +8249,10 @@ local function create(object, owner, spec, event)
   end
   if not former then
     keys.wake_waiters(object) -- of a replaced object's keys, which the new epoch forgets
+  end
+  if former and spec.keyttl and not key_lists.keep_bound(object.meta) then
+    save(object)
+    return 'unfinished', owner
   end
   local follows_deleted_resource = former and not object.epoch
   if follows_deleted_resource and spec.keyttl then
@@ -8258,8 +8311,8 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[162]
-local finish = lib[168]
+local competitors = lib[163]
+local finish = lib[169]
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
 local may_delete = lib[61]
@@ -8321,7 +8374,7 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
 local lifecycle, object_for = lib[100], lib[102]
@@ -8350,7 +8403,7 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local MAKES = lib[48]
 local moment_after = lib[111]
 local id_of, split_id = lib[11], lib[23]
@@ -8395,7 +8448,7 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local keys = lib[51]
 local pauses = lib[84]
 local object_for = lib[102]
@@ -8443,16 +8496,16 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[162]
-local finish, next_moment = lib[168], lib[170]
-local hold_records = lib[119]
+local competitors = lib[163]
+local finish, next_moment = lib[169], lib[171]
+local hold_records = lib[120]
 local record, set = lib[35], lib[37]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[184]
+local lost_leases = lib[185]
 local pauses = lib[84]
 local in_use, lifecycle, object_for = lib[98], lib[100], lib[102]
-local placeholders = lib[185]
+local placeholders = lib[186]
 local records = lib[2]
 local is_lost, read_lost, restore = lib[62], lib[63], lib[64]
 local slots = lib[86]
@@ -8545,9 +8598,9 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local object_of_key = lib[104]
-local placeholders = lib[185]
+local placeholders = lib[186]
 local records = lib[2]
 operation('permit_placehold', GROWS, function()
   local _, lists = records.read(1)
@@ -8559,7 +8612,7 @@ operation('permit_placehold', GROWS, function()
 end)
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local MENTIONS = lib[49]
 local object_for = lib[102]
 operation('permit_keep', FREES, function()
@@ -8572,7 +8625,7 @@ end
 do
 local lease_key = lib[14]
 local return_lease = lib[105]
-local forget_waiter = lib[125]
+local forget_waiter = lib[126]
 local recall = lib[42]
 local function token_of_live_lease(object, holder)
   local expiry = call('ZSCORE', object.leases, holder)
@@ -8600,15 +8653,15 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[186] = lease_to_run
-lib[187] = stop_running
+lib[187] = lease_to_run
+lib[188] = stop_running
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local broadcast, record = lib[30], lib[35]
 local USES = lib[50]
 local end_waits = lib[54]
-local lease_to_run, stop_running = lib[186], lib[187]
+local lease_to_run, stop_running = lib[187], lib[188]
 local lifecycle, object_for = lib[100], lib[102]
 local recall_reply, remember = lib[43], lib[45]
 local function answer_when_done(object, holder, token)
@@ -8658,10 +8711,10 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[168], lib[170]
+local finish, next_moment = lib[169], lib[171]
 local record = lib[35]
 local USES = lib[50]
-local lease_to_run, stop_running = lib[186], lib[187]
+local lease_to_run, stop_running = lib[187], lib[188]
 local object_for = lib[102]
 local recall_reply, remember = lib[43], lib[45]
 local function decide(object, request, holder, token, reason)
@@ -8694,7 +8747,7 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[168]
+local finish = lib[169]
 local note_awaited = lib[33]
 local MAKES = lib[48]
 local keep_listener = lib[55]
@@ -8909,27 +8962,27 @@ local function save_and_announce(object)
     announce(object)
   end
 end
-lib[188] = await_creation
-lib[189] = change
-lib[190] = clear_fields
-lib[191] = is_parent
-lib[192] = ms_since_opening
-lib[193] = ms_until_next_poll
-lib[194] = number
-lib[195] = publish_progress
-lib[196] = publish_state
-lib[197] = read_latch
-lib[198] = register_waiter
-lib[199] = save_and_announce
-lib[200] = start_epoch
-lib[201] = store_name
-lib[202] = stored_reply
-lib[203] = unregister_waiter
+lib[189] = await_creation
+lib[190] = change
+lib[191] = clear_fields
+lib[192] = is_parent
+lib[193] = ms_since_opening
+lib[194] = ms_until_next_poll
+lib[195] = number
+lib[196] = publish_progress
+lib[197] = publish_state
+lib[198] = read_latch
+lib[199] = register_waiter
+lib[200] = save_and_announce
+lib[201] = start_epoch
+lib[202] = store_name
+lib[203] = stored_reply
+lib[204] = unregister_waiter
 end
 do
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
-local change, read_latch, save_and_announce = lib[189], lib[197], lib[199]
+local change, read_latch, save_and_announce = lib[190], lib[198], lib[200]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
 local records = lib[2]
@@ -9082,11 +9135,11 @@ local function reset(kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[204] = define
-lib[205] = import
-lib[206] = latch_kind
-lib[207] = load_latch
-lib[208] = reset
+lib[205] = define
+lib[206] = import
+lib[207] = latch_kind
+lib[208] = load_latch
+lib[209] = reset
 end
 do
 local notes = {}
@@ -9132,10 +9185,10 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[209] = notes
+lib[210] = notes
 end
 do
-local notes = lib[209]
+local notes = lib[210]
 local MOST_REPEATS = 1000 -- of one cycle
 local attempts = {}
 local function encode(participant)
@@ -9214,12 +9267,12 @@ function attempts.restore_repeat(object, counted, listed)
   end
   return participant
 end
-lib[210] = attempts
+lib[211] = attempts
 end
 do
-local attempts = lib[210]
-local number = lib[194]
-local notes = lib[209]
+local attempts = lib[211]
+local number = lib[195]
+local notes = lib[210]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
@@ -9447,11 +9500,11 @@ function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[211] = participants
+lib[212] = participants
 end
 do
-local notes = lib[209]
-local participants = lib[211]
+local notes = lib[210]
+local participants = lib[212]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
@@ -9518,13 +9571,13 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[212] = coming
+lib[213] = coming
 end
 do
 local record = lib[35]
 local MENTIONS = lib[49]
-local change, publish_state, save_and_announce, stored_reply = lib[189], lib[196], lib[199], lib[202]
-local load_latch = lib[207]
+local change, publish_state, save_and_announce, stored_reply = lib[190], lib[197], lib[200], lib[203]
+local load_latch = lib[208]
 local end_waits = lib[54]
 local id_of = lib[11]
 local remember = lib[45]
@@ -9575,14 +9628,14 @@ function failing.run_once(request, use, act)
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[213] = failing
+lib[214] = failing
 end
 do
-local attempts = lib[210]
-local coming = lib[212]
+local attempts = lib[211]
+local coming = lib[213]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local notes = lib[209]
+local notes = lib[210]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
@@ -9633,14 +9686,14 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[214] = named_rows
-lib[215] = repeat_rows
-lib[216] = snapshot
+lib[215] = named_rows
+lib[216] = repeat_rows
+lib[217] = snapshot
 end
 do
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
-local read_latch = lib[197]
+local read_latch = lib[198]
 local drop_listeners = lib[53]
 local may_delete = lib[61]
 local recall_reply, remember = lib[43], lib[45]
@@ -9671,13 +9724,13 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[212]
-local failing = lib[213]
+local coming = lib[213]
+local failing = lib[214]
 local record = lib[35]
 local MAKES, USES = lib[48], lib[50]
-local change, number, publish_progress, save_and_announce = lib[189], lib[194], lib[195], lib[199]
-local notes = lib[209]
-local participants = lib[211]
+local change, number, publish_progress, save_and_announce = lib[190], lib[195], lib[196], lib[200]
+local notes = lib[210]
+local participants = lib[212]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -9847,11 +9900,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[213]
+local failing = lib[214]
 local record = lib[35]
 local USES = lib[50]
-local publish_progress, save_and_announce = lib[195], lib[199]
-local participants = lib[211]
+local publish_progress, save_and_announce = lib[196], lib[200]
+local participants = lib[212]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -9893,9 +9946,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[212]
-local failing = lib[213]
-local change, save_and_announce = lib[189], lib[199]
+local coming = lib[213]
+local failing = lib[214]
+local change, save_and_announce = lib[190], lib[200]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
     call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
@@ -9927,9 +9980,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[213]
+local failing = lib[214]
 local MAKES = lib[48]
-local change = lib[189]
+local change = lib[190]
 operation('latch_fail', GROWS, function()
   local request, reason = unpack(ARGV, 1, 2)
   return failing.run_once(request, MAKES, function(object, kind)
@@ -9949,10 +10002,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[213]
+local failing = lib[214]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields = lib[189], lib[190]
+local change, clear_fields = lib[190], lib[191]
 operation('latch_reopen', GROWS, function()
   local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
   local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
@@ -9975,14 +10028,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[212]
-local failing = lib[213]
+local coming = lib[213]
+local failing = lib[214]
 local record = lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[189], lib[190],
-  lib[191], lib[194], lib[196], lib[200], lib[201]
-local latch_kind = lib[206]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[190], lib[191],
+  lib[192], lib[195], lib[197], lib[201], lib[202]
+local latch_kind = lib[207]
 local end_waits, listening = lib[54], lib[57]
-local notes = lib[209]
+local notes = lib[210]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -10167,36 +10220,36 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[217] = BARRIER
-lib[218] = add_arrival
-lib[219] = arrival_count
-lib[220] = deadline
-lib[221] = fail_if_overdue
-lib[222] = is_cyclic
-lib[223] = open_if_complete
-lib[224] = progress
-lib[225] = resume_deadline
-lib[226] = set_deadline
-lib[227] = target
+lib[218] = BARRIER
+lib[219] = add_arrival
+lib[220] = arrival_count
+lib[221] = deadline
+lib[222] = fail_if_overdue
+lib[223] = is_cyclic
+lib[224] = open_if_complete
+lib[225] = progress
+lib[226] = resume_deadline
+lib[227] = set_deadline
+lib[228] = target
 end
 do
-local BARRIER = lib[217]
-local define = lib[204]
+local BARRIER = lib[218]
+local define = lib[205]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local attempts = lib[210]
+local attempts = lib[211]
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[217], lib[218], lib[219], lib[220], lib[221], lib[223], lib[224], lib[227]
-local coming = lib[212]
+  lib[218], lib[219], lib[220], lib[221], lib[222], lib[224], lib[225], lib[228]
+local coming = lib[213]
 local MAKES = lib[48]
-local change, number, publish_progress, save_and_announce, stored_reply = lib[189], lib[194], lib[195],
-  lib[199], lib[202]
-local load_latch = lib[207]
-local notes = lib[209]
-local participants = lib[211]
+local change, number, publish_progress, save_and_announce, stored_reply = lib[190], lib[195], lib[196],
+  lib[200], lib[203]
+local load_latch = lib[208]
+local notes = lib[210]
+local participants = lib[212]
 local remember = lib[45]
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
@@ -10270,15 +10323,15 @@ operation('barrier_arrive', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[217],
-  lib[218], lib[220], lib[221], lib[222], lib[223], lib[224]
-local resume_deadline = lib[225]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[218],
+  lib[219], lib[221], lib[222], lib[223], lib[224], lib[225]
+local resume_deadline = lib[226]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[188], lib[192], lib[193], lib[194], lib[195], lib[198]
-local save_and_announce, unregister_waiter = lib[199], lib[203]
-local load_latch = lib[207]
-local participants = lib[211]
+  lib[189], lib[193], lib[194], lib[195], lib[196], lib[199]
+local save_and_announce, unregister_waiter = lib[200], lib[204]
+local load_latch = lib[208]
+local participants = lib[212]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -10346,14 +10399,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[217],
-  lib[219], lib[220], lib[221], lib[222], lib[224], lib[226], lib[227]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[218],
+  lib[220], lib[221], lib[222], lib[223], lib[225], lib[227], lib[228]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields, publish_progress, save_and_announce = lib[189], lib[190], lib[195], lib[199]
-local load_latch = lib[207]
-local notes = lib[209]
-local participants = lib[211]
+local change, clear_fields, publish_progress, save_and_announce = lib[190], lib[191], lib[196], lib[200]
+local load_latch = lib[208]
+local notes = lib[210]
+local participants = lib[212]
 local memory_key, remember = lib[40], lib[45]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
@@ -10402,10 +10455,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[217], lib[219], lib[221]
-local save_and_announce = lib[199]
-local load_latch = lib[207]
-local named_rows, repeat_rows, snapshot = lib[214], lib[215], lib[216]
+local BARRIER, arrival_count, fail_if_overdue = lib[218], lib[220], lib[222]
+local save_and_announce = lib[200]
+local load_latch = lib[208]
+local named_rows, repeat_rows, snapshot = lib[215], lib[216], lib[217]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10423,18 +10476,18 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[217]
-local reset = lib[208]
+local BARRIER = lib[218]
+local reset = lib[209]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local attempts = lib[210]
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[217], lib[219], lib[222], lib[226]
-local change, clear_fields, number, store_name = lib[189], lib[190], lib[194], lib[201]
-local import = lib[205]
-local notes = lib[209]
+local attempts = lib[211]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[218], lib[220], lib[223], lib[227]
+local change, clear_fields, number, store_name = lib[190], lib[191], lib[195], lib[202]
+local import = lib[206]
+local notes = lib[210]
 local recall = lib[42]
 local function was_withdrawn(object, arrival)
   local pod_uid = object.state.phase ~= 'Open' and recall(object, 'withdrawn/' .. arrival.id)
@@ -10484,15 +10537,15 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[212]
-local failing = lib[213]
+local coming = lib[213]
+local failing = lib[214]
 local record = lib[35]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
-  lib[189], lib[190], lib[194], lib[195], lib[196], lib[199], lib[200]
-local stored_reply = lib[202]
-local latch_kind, load_latch = lib[206], lib[207]
+  lib[190], lib[191], lib[195], lib[196], lib[197], lib[200], lib[201]
+local stored_reply = lib[203]
+local latch_kind, load_latch = lib[207], lib[208]
 local end_waits = lib[54]
-local participants = lib[211]
+local participants = lib[212]
 local FIELDS = lib[1]
 local remember = lib[45]
 local function deadline()
@@ -10584,17 +10637,17 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[228] = WAITGROUP
-lib[229] = begin_round
-lib[230] = change_counter
-lib[231] = count_repeat
-lib[232] = counter
-lib[233] = end_round
-lib[234] = progress
+lib[229] = WAITGROUP
+lib[230] = begin_round
+lib[231] = change_counter
+lib[232] = count_repeat
+lib[233] = counter
+lib[234] = end_round
+lib[235] = progress
 end
 do
-local WAITGROUP = lib[228]
-local define = lib[204]
+local WAITGROUP = lib[229]
+local define = lib[205]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -10602,9 +10655,9 @@ end
 do
 local record = lib[35]
 local MAKES = lib[48]
-local change, number, store_name = lib[189], lib[194], lib[201]
-local notes = lib[209]
-local begin_round, change_counter, count_repeat, counter = lib[229], lib[230], lib[231], lib[232]
+local change, number, store_name = lib[190], lib[195], lib[202]
+local notes = lib[210]
+local begin_round, change_counter, count_repeat, counter = lib[230], lib[231], lib[232], lib[233]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10641,14 +10694,14 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local attempts = lib[210]
-local coming = lib[212]
+local attempts = lib[211]
+local coming = lib[213]
 local record = lib[35]
 local USES = lib[50]
-local change, number, store_name = lib[189], lib[194], lib[201]
-local notes = lib[209]
-local participants = lib[211]
-local change_counter, count_repeat, counter, end_round = lib[230], lib[231], lib[232], lib[233]
+local change, number, store_name = lib[190], lib[195], lib[202]
+local notes = lib[210]
+local participants = lib[212]
+local change_counter, count_repeat, counter, end_round = lib[231], lib[232], lib[233], lib[234]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -10727,10 +10780,10 @@ end
 do
 local MAKES = lib[48]
 local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
-  lib[188], lib[192], lib[194], lib[195], lib[198], lib[199]
-local unregister_waiter = lib[203]
-local load_latch = lib[207]
-local WAITGROUP, progress = lib[228], lib[234]
+  lib[189], lib[193], lib[195], lib[196], lib[199], lib[200]
+local unregister_waiter = lib[204]
+local load_latch = lib[208]
+local WAITGROUP, progress = lib[229], lib[235]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -10771,9 +10824,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local load_latch = lib[207]
-local named_rows, repeat_rows, snapshot = lib[214], lib[215], lib[216]
-local WAITGROUP, counter = lib[228], lib[232]
+local load_latch = lib[208]
+local named_rows, repeat_rows, snapshot = lib[215], lib[216], lib[217]
+local WAITGROUP, counter = lib[229], lib[233]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10793,17 +10846,17 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[208]
-local WAITGROUP = lib[228]
+local reset = lib[209]
+local WAITGROUP = lib[229]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local attempts = lib[210]
-local change, number, store_name = lib[189], lib[194], lib[201]
-local import = lib[205]
-local WAITGROUP, counter = lib[228], lib[232]
+local attempts = lib[211]
+local change, number, store_name = lib[190], lib[195], lib[202]
+local import = lib[206]
+local WAITGROUP, counter = lib[229], lib[233]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -10834,9 +10887,9 @@ end)
 end
 do
 local broadcast, record = lib[30], lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[189], lib[190], lib[191],
-  lib[194], lib[196], lib[200]
-local latch_kind = lib[206]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[190], lib[191], lib[192],
+  lib[195], lib[197], lib[201]
+local latch_kind = lib[207]
 local end_waits = lib[54]
 local evaluated_key = lib[22]
 local INHERITED = lib[58]
@@ -11012,28 +11065,28 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[235] = GATE
-lib[236] = change_cluster
-lib[237] = deadline
-lib[238] = fail_if_overdue
-lib[239] = request_evaluation
-lib[240] = set_deadline
-lib[241] = store_verdict
-lib[242] = update_phase
+lib[236] = GATE
+lib[237] = change_cluster
+lib[238] = deadline
+lib[239] = fail_if_overdue
+lib[240] = request_evaluation
+lib[241] = set_deadline
+lib[242] = store_verdict
+lib[243] = update_phase
 end
 do
-local GATE = lib[235]
-local define = lib[204]
+local GATE = lib[236]
+local define = lib[205]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[235], lib[237], lib[238], lib[241]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[236], lib[238], lib[239], lib[242]
 local set = lib[37]
 local USES = lib[50]
-local change, number, publish_progress, save_and_announce = lib[189], lib[194], lib[195], lib[199]
-local load_latch = lib[207]
+local change, number, publish_progress, save_and_announce = lib[190], lib[195], lib[196], lib[200]
+local load_latch = lib[208]
 local evaluated_key = lib[22]
 local EVALUATED_TTL = 5000 -- ms
 local function store_evaluation(object, verdict, fields)
@@ -11077,10 +11130,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[235]
+local GATE = lib[236]
 local announce, set = lib[28], lib[37]
-local save_and_announce = lib[199]
-local load_latch = lib[207]
+local save_and_announce = lib[200]
+local load_latch = lib[208]
 operation('gate_recheck', GROWS, function()
   local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
   local object = load_latch(GATE)
@@ -11097,10 +11150,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[235], lib[237], lib[238], lib[242]
+local GATE, deadline, fail_if_overdue, update_phase = lib[236], lib[238], lib[239], lib[243]
 local MAKES = lib[48]
-local change, save_and_announce, stored_reply = lib[189], lib[199], lib[202]
-local load_latch = lib[207]
+local change, save_and_announce, stored_reply = lib[190], lib[200], lib[203]
+local load_latch = lib[208]
 local remember = lib[45]
 operation('gate_override', GROWS, function()
   local request, override = unpack(ARGV, 1, 2)
@@ -11129,12 +11182,12 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[235], lib[237], lib[238], lib[239]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[236], lib[238], lib[239], lib[240]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[188], lib[192], lib[193], lib[194], lib[195], lib[198]
-local save_and_announce, unregister_waiter = lib[199], lib[203]
-local load_latch = lib[207]
+  lib[189], lib[193], lib[194], lib[195], lib[196], lib[199]
+local save_and_announce, unregister_waiter = lib[200], lib[204]
+local load_latch = lib[208]
 local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
 local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
 local function keep_waiting(object, request)
@@ -11186,10 +11239,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[235], lib[238]
-local save_and_announce = lib[199]
-local load_latch = lib[207]
-local snapshot = lib[216]
+local GATE, fail_if_overdue = lib[236], lib[239]
+local save_and_announce = lib[200]
+local load_latch = lib[208]
+local snapshot = lib[217]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -11202,15 +11255,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[235]
-local reset = lib[208]
+local GATE = lib[236]
+local reset = lib[209]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[235], lib[240]
-local import = lib[205]
+local GATE, set_deadline = lib[236], lib[241]
+local import = lib[206]
 local function revive(object)
   set_deadline(object)
   return ''
@@ -11220,10 +11273,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[235], lib[236], lib[237]
+local GATE, change_cluster, deadline = lib[236], lib[237], lib[238]
 local keys = lib[51]
-local is_parent, save_and_announce = lib[191], lib[199]
-local load_latch = lib[207]
+local is_parent, save_and_announce = lib[192], lib[200]
+local load_latch = lib[208]
 operation('gate_inherit', FREES, function()
   local object = load_latch(GATE)
   if not object.epoch then
@@ -11303,22 +11356,22 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[217]
-local GATE = lib[235]
+local BARRIER = lib[218]
+local GATE = lib[236]
 local id_of = lib[11]
-local WAITGROUP = lib[228]
+local WAITGROUP = lib[229]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[243] = kind_of_latch
+lib[244] = kind_of_latch
 end
 do
 local announce = lib[28]
 local MENTIONS = lib[49]
-local read_latch, save_and_announce, unregister_waiter = lib[197], lib[199], lib[203]
-local kind_of_latch = lib[243]
-local load_latch = lib[207]
+local read_latch, save_and_announce, unregister_waiter = lib[198], lib[200], lib[204]
+local kind_of_latch = lib[244]
+local load_latch = lib[208]
 local function leave_once(request)
   local object = read_latch()
   unregister_waiter(object, request)
@@ -11341,9 +11394,9 @@ end)
 end
 do
 local MENTIONS = lib[49]
-local save_and_announce = lib[199]
-local kind_of_latch = lib[243]
-local load_latch = lib[207]
+local save_and_announce = lib[200]
+local kind_of_latch = lib[244]
+local load_latch = lib[208]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true

@@ -172,6 +172,7 @@ after its last use:
     o:busy                                zset    key that is held or waited for -> number of holders and waiters
     o:ends                                zset    key -> when its use ends, or minus the moment since which it is idle
     o:lasting                             zset    key that does not expire -> its last use, or when its use ends
+    o:bound                               zset    of a deleted object: key and holder of a bound lease -> its expiry
     o:wanted                              zset    of a key: request for several objects -> until when it counts
 
 Waiters of a barrier, wait group, gate or once:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_73a100e417"
+NAME: Final = "konductor_8b8f09bb2d"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

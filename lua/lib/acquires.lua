@@ -113,7 +113,7 @@ function acquires.keep(lease)
   end
   for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
     if last.ends == math.huge then
-      keep_endless(lease.object, key) -- removes the TTL, unless the object was deleted
+      keep_endless(lease.object, lease.holder, key) -- removes the TTL, unless the object was deleted
     else
       call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
     end

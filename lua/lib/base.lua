@@ -33,6 +33,10 @@ local LONGEST_TEXT = 16777216
 -- Redis takes as long to format a numeric argument as to run a small command, so frequent commands get these texts.
 local MEMORY_TTL_TEXT, WAITER_TTL_TEXT = MEMORY_TTL .. '', WAITER_TTL .. ''
 
+-- For how many ms a lease that is bound to a pod outlasts the deletion of its custom resource. Nothing renews the lease
+-- of a script, so it cannot show that its pod still works. The limit only keeps Redis from storing the lease for ever.
+local BOUND_LEASE_TTL = 86400000
+
 -- The texts of small numbers, and the numbers of those texts. Most counters, permits and ranks are among them.
 local SMALL_TEXTS, SMALL_NUMBERS = {}, {}
 for number = -2, PAGE do

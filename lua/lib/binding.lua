@@ -8,6 +8,7 @@
 
 --@import leases: set_expiry
 --@import membership: membership
+--@import permits: lifecycle
 --@export binding
 
 local binding = {}
@@ -21,12 +22,13 @@ end
 -- Lets a member hold a lease without an end.
 function binding.bind(lease, member, grace, installation)
   local object = lease.object
+  binding.mark(lease, grace, installation) -- first, because `grace` decides how long the lease outlasts a deletion
   if lease.only_member == member then
     set_expiry(object, lease.holder, math.huge)
   else
     membership.renew(lease, member, math.huge)
   end
-  binding.mark(lease, grace, installation)
+  lifecycle.keep_left_leases(object, NOW + BOUND_LEASE_TTL) -- if its custom resource was deleted
   -- After data loss, all keys of a keyed object wait for as long as the longest lease of any key could last, which
   -- `span` reports. They must not wait for this one to expire.
   object.span = nil

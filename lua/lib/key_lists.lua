@@ -1,7 +1,8 @@
 -- The lists that a keyed object, the *parent*, has of its keys, such as `orders` of `mutex/table/orders`. Keeps the
 -- zsets `<parent>:keys`, `<parent>:busy` and `<parent>:ends`, which expire with the last key, and the parent's field
 -- `newest`, the key that was made last. For each key it keeps the zset `<object>:wanted` and the field `wanted`.
--- lib/lasting_keys describes the zset `<parent>:lasting`, of the keys that do not expire.
+-- lib/lasting_keys describes the zset `<parent>:lasting`, of the keys that do not expire. A deleted parent may also
+-- have the zset `<parent>:bound`, of the *bound* leases of its keys: those that last until their pods end.
 --
 -- - The lists may lag: a key stays in `keys` after Redis has expired it, and in `busy` after its use has ended by
 --   itself, until `make_room` or `sweep` removes it.
@@ -51,7 +52,14 @@ local function lasting_key(parent)
   return parent .. ':lasting'
 end
 
+-- The zset of the bound leases to which the parent's deletion has given an expiry, with that expiry. A member has the
+-- key and the holder on two lines.
+local function bound_key(parent)
+  return parent .. ':bound'
+end
+
 key_lists.keys_key, key_lists.ends_key, key_lists.lasting_key = keys_key, ends_key, lasting_key
+key_lists.bound_key = bound_key
 
 -- The zset of the requests for several objects that name a key, in whichever queue they stand. Each has the moment at
 -- which its heartbeat is overdue.
@@ -106,7 +114,7 @@ end
 key_lists.end_with_last_key = end_with_last_key
 
 function key_lists.clear(parent)
-  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent))
+  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent), lasting_key(parent), bound_key(parent))
 end
 
 function key_lists.remove(parent, key)
@@ -362,31 +370,65 @@ local function endless(zset)
   return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
 end
 
+-- Removes the TTLs that the deletion of its parent has given to a key that is in use without an end.
+local function keep_key(parent, key)
+  local meta = parent .. '/' .. key
+  -- The hash has the sum of the weights, so the leases and their weights must last as long as the hash.
+  end_parts({meta, meta .. ':leases', meta .. ':weights', meta .. ':events'}, math.huge)
+  call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
+  call('ZADD', keys_key(parent), '+inf', key)
+  call('ZADD', ends_key(parent), 'XX', '+inf', key)
+end
+
 -- Removes the TTLs that the deletion of an object has given to the keys that are paused without an end. A successor
 -- needs that: such a key may not be used for a long time, and would expire with its pause.
 function key_lists.keep_paused(object)
   for _, key in ipairs(members_between(ends_key(object.meta), '+inf', '+inf', KEYS_LIMIT)) do
     local meta = meta_of(object.id .. '/' .. key)
     if end_of_pause(call('HGET', meta, 'paused')) == math.huge then
-      -- The hash has the sum of the weights, so the leases and their weights must last as long as the hash.
-      for _, part in ipairs({'', ':leases', ':weights', ':events'}) do
-        call('PERSIST', meta .. part)
-      end
-      call('HSET', meta, 'kept', '+inf') -- the moment at which Redis forgets the key
-      call('ZADD', keys_key(object.meta), '+inf', key)
+      keep_key(object.meta, key)
     end
   end
 end
 
--- Gives an expiry to the leases of some `holders` of a key, which had none.
-local function end_leases(meta, holders)
+-- Lets the hash of a lease, and the lists of the pods and clients that share it, expire at a moment. `meta` names the
+-- hash of its key, or of an object without keys.
+function key_lists.end_lease_parts(meta, holder, moment)
+  end_parts({meta .. ':lease:' .. holder, acquire_keys(meta, holder)}, moment)
+end
+
+-- Removes the expiry that the deletion of an object has given to the bound leases of its keys, for a successor. Returns
+-- false if more may be left than one call handles.
+function key_lists.keep_bound(parent)
+  local rows = members(bound_key(parent), 0, ENDLESS_BATCH, 'WITHSCORES')
+  for i = 1, #rows, 2 do
+    local entry, given_expiry = rows[i], rows[i + 1]
+    call('ZREM', bound_key(parent), entry)
+    local key, holder = string.match(entry, '^([^\n]*)\n?(.*)')
+    local meta = parent .. '/' .. key
+    -- A lease with another expiry has been renewed since, or the member that was bound has left it.
+    if call('ZSCORE', meta .. ':leases', holder) == given_expiry then
+      key_lists.end_lease_parts(meta, holder, math.huge)
+      call('ZADD', meta .. ':leases', '+inf', holder)
+      keep_key(parent, key)
+    end
+  end
+  return #rows < 2 * ENDLESS_BATCH
+end
+
+-- Gives an expiry to the leases of some `holders` of a key, which had none. They end at once, but with
+-- `may_be_replaced`, the bound ones stay for a successor.
+local function end_leases(parent, key, holders, may_be_replaced)
+  local meta = parent .. '/' .. key
   for _, holder in ipairs(holders) do
-    -- A lease with the field `grace` lasts as long as its pod. It stays for a minute, for a successor.
-    local is_bound_to_pod = call('HGET', meta .. ':lease:' .. holder, 'grace')
-    local expiry = is_bound_to_pod and NOW + WAITER_TTL or NOW
+    local expiry = NOW
+    if may_be_replaced and call('HGET', meta .. ':lease:' .. holder, 'grace') then -- only a bound lease has this field
+      expiry = NOW + BOUND_LEASE_TTL
+      call('ZADD', bound_key(parent), text(expiry), key .. '\n' .. holder)
+      end_at(bound_key(parent), expiry)
+    end
+    key_lists.end_lease_parts(meta, holder, expiry)
     call('ZADD', meta .. ':leases', text(expiry), holder)
-    call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
-    call('UNLINK', acquire_keys(meta, holder)) -- the lists of the pods and clients that share the lease
   end
   -- Until the moment `calm`, no call would look for expired leases, and these would still count as held.
   call('HDEL', meta, 'calm')
@@ -409,8 +451,8 @@ local function end_key(parent, key, meta)
 end
 
 -- Ends the leases without an end of all keys, and gives the lasting keys a TTL: both would stay for ever once their
--- object has ended. Returns false if there are more than one call may end.
-function key_lists.end_endless(object)
+-- object has ended. Returns false if there are more than one call may end. `may_be_replaced` is that of `end_leases`.
+function key_lists.end_endless(object, may_be_replaced)
   repeat
     -- A key stays among these until it has no lease without an end left, and `end_key` has given it a TTL.
     local endless_keys = endless(keys_key(object.meta))
@@ -418,7 +460,7 @@ function key_lists.end_endless(object)
       local meta = meta_of(object.id .. '/' .. key)
       local holders = endless(meta .. ':leases')
       if #holders > 0 then
-        end_leases(meta, holders)
+        end_leases(object.meta, key, holders, may_be_replaced)
       else
         end_key(object.meta, key, meta)
         STEPS = STEPS - #PARTS -- a command for each

@@ -21,7 +21,8 @@
 --@import permits: entry_of, expect_end
 --@import shares: shares
 --@import slots: slots
---@export add_lease, describe_lease, grant, keep_endless, moment_after, moment_for, set_expiry, set_permits, ttl_for
+--@export add_lease, describe_lease, grant, keep_endless, moment_after, moment_for, set_expiry, set_permits
+--@export ttl_after_deletion, ttl_for
 
 -- Returns when a lease of `ttl` ms ends; 0 means never.
 local function moment_after(ttl)
@@ -53,16 +54,22 @@ local function note_span(object, moment)
   end
 end
 
--- Removes the TTL of `redis_key`, which belongs to a lease without an end. If the object's custom resource was deleted,
--- it sets a TTL of a minute instead, which a resource that replaces the deleted one removes.
--- The keys of a deleted keyed object still count as existing, and their leases get no such TTL: the new resource does
--- not visit those leases, so they would expire while they are held.
-local function keep_endless(object, redis_key)
+-- Returns for how many ms a holder's lease without an end stays while the object's custom resource is deleted.
+local function ttl_after_deletion(object, holder)
+  local is_bound_to_pod = call('HGET', lease_key(object, holder), 'grace')
+  return is_bound_to_pod and BOUND_LEASE_TTL or MEMORY_TTL
+end
+
+-- Removes the TTL of `redis_key`, which belongs to a holder's lease without an end. If the object's custom resource was
+-- deleted, it sets a TTL instead, which a resource that replaces the deleted one removes.
+-- The keys of a deleted keyed object still count as existing, and their leases get no such TTL: the new resource visits
+-- only the leases that the deletion has listed, so others would expire while they are held.
+local function keep_endless(object, holder, redis_key)
   local exists = object.epoch
   if exists then
     call('PERSIST', redis_key)
   else
-    call('PEXPIRE', redis_key, MEMORY_TTL)
+    call('PEXPIRE', redis_key, ttl_after_deletion(object, holder))
   end
 end
 
@@ -71,7 +78,7 @@ end
 local function set_expiry(object, holder, moment)
   local lease_hash = lease_key(object, holder)
   if moment == math.huge then
-    keep_endless(object, lease_hash)
+    keep_endless(object, holder, lease_hash)
     call('ZADD', object.leases, '+inf', holder)
   else
     call('PEXPIREAT', lease_hash, text(moment))

@@ -6,9 +6,10 @@
 --   `<object>:did:last-epoch` and `<object>:did:last-token`. After that it relies on the clock.
 -- - A new epoch begins without leases, unless it is a successor's. `former` is then the first epoch whose leases still
 --   count.
--- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute, or for as long as
---   a pod has a lease of it. It grants nothing.
+-- - A hash with `former` but no `epoch` is what a deleted custom resource leaves for a minute, or longer for the leases
+--   of pods. It grants nothing.
 --
+-- A *bound* lease has no expiry: the controller releases it when its pod has ended.
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
@@ -16,9 +17,10 @@
 --@import journal: record, save, wake
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: acquire_keys, index_key, lease_key
+--@import leases: ttl_after_deletion
+--@import names: index_key, lease_key
 --@import pauses: pauses
---@import permits: drop_lease, lifecycle
+--@import permits: drop_lease, in_use, lifecycle
 --@import plain: plain
 --@import records: FIELDS, records
 --@import requests: leave_queue
@@ -103,18 +105,24 @@ function lifecycle.dismiss_queue(object, message)
   end)
 end
 
--- Runs `command`, PEXPIRE or PERSIST, on the Redis keys of each lease without an end. Does nothing, and returns false,
--- if there are more such leases than a successor takes over.
-local function run_on_endless_leases(object, command, ...)
-  local holders = members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
-  if #holders >= ENDLESS_KEPT then
-    return false
+-- Returns the holders whose leases have no end, up to ENDLESS_KEPT.
+local function endless_holders(object)
+  return members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)
+end
+
+-- Returns for how many ms a deleted object must stay for its leases that have an expiry, and for those of its keys.
+local function ttl_of_remains(object)
+  if call('ZCARD', key_lists.bound_key(object.meta)) > 0 then
+    return BOUND_LEASE_TTL
   end
-  for _, holder in ipairs(holders) do
-    local acquires_by_end, acquires_by_client = acquire_keys(object.meta, holder)
-    run_on_each({lease_key(object, holder), acquires_by_end, acquires_by_client}, command, ...)
+  -- Under `maxHold`, the lease of a script in a pod is not bound. It expires a minute after that limit, and nothing
+  -- renews it until then.
+  local max_hold = tonumber(object.features.maxhold)
+  local _, busy_key_count = key_lists.counts(object.meta)
+  if max_hold and in_use(object) + busy_key_count > 0 then
+    return math.min(max_hold + MEMORY_TTL, BOUND_LEASE_TTL)
   end
-  return true
+  return MEMORY_TTL
 end
 
 -- Replaces the hash of an object by one without an epoch, which has only what its holders and a successor need.
@@ -134,20 +142,27 @@ local function strip_hash(object)
   end
 end
 
--- Deletes the object of a custom resource, except for its leases, its pause and the lists of its keys. A successor that
--- is created within a minute takes them over; until then, holders can renew and release. Returns false, without
--- deleting the object, if it has too many leases without an end.
+-- Deletes the object of a custom resource, except for its leases, its pause and the lists of its keys. A successor
+-- takes them over if it is created within a minute, or within a day if a lease is bound. Until then, holders can renew
+-- and release. Returns false, without deleting the object, if it has too many leases without an end.
 function lifecycle.leave_leases(object)
-  if not run_on_endless_leases(object, 'PEXPIRE', MEMORY_TTL) then
+  local holders = endless_holders(object)
+  if #holders >= ENDLESS_KEPT then
     return false
   end
-  if object.keyed and not key_lists.end_endless(object) then
+  if object.keyed and not key_lists.end_endless(object, true) then
     return false
+  end
+  local ttl = ttl_of_remains(object)
+  for _, holder in ipairs(holders) do
+    local lease_ttl = ttl_after_deletion(object, holder)
+    key_lists.end_lease_parts(object.meta, holder, NOW + lease_ttl)
+    ttl = math.max(ttl, lease_ttl)
   end
   strip_hash(object)
-  run_on_each(holding_parts(object), 'PEXPIRE', MEMORY_TTL)
+  run_on_each(holding_parts(object), 'PEXPIRE', text(ttl))
   call('SREM', index_key(), object.id)
-  key_lists.leave(object.meta, NOW + MEMORY_TTL)
+  key_lists.leave(object.meta, NOW + ttl)
   return true
 end
 
@@ -173,13 +188,13 @@ end
 
 -- Keeps the leases of the epochs since `former`. A key keeps its own at its next use: see `keys.follow`.
 local function take_over_leases(object, former)
-  -- If a pod has kept the leases for longer than their minute, those of others that have no end have lost their hashes.
-  for _, holder in ipairs(members_between(object.leases, '+inf', '+inf', ENDLESS_KEPT)) do
-    if not call('HGET', lease_key(object, holder), 'token') then
-      drop_lease(object, holder)
+  for _, holder in ipairs(endless_holders(object)) do
+    if call('HGET', lease_key(object, holder), 'token') then
+      key_lists.end_lease_parts(object.meta, holder, math.huge)
+    else
+      drop_lease(object, holder) -- its hash has expired after its minute, while a pod's lease kept the object
     end
   end
-  run_on_endless_leases(object, 'PERSIST')
   run_on_each(holding_parts(object), 'PERSIST')
   key_lists.end_with_last_key(object.meta)
   call('HSET', object.meta, 'former', former)

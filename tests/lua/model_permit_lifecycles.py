@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from konductor_core.storage import keys as layout
+from konductor_core.values.durations import HOUR
 from konductor_core.values.guests import split_guest
 from tests.lua.bench import NAMESPACE, Request
 from tests.lua.lifecycles import SHORT_KEY_TTL_MS, Lifecycles, keys_of, parent_of
@@ -71,6 +72,8 @@ class Lease:
     was_stopped: bool = False
     """True once Replace has asked its holder to stop."""
     has_ended: bool = False
+    is_bound: bool = False
+    """True once a member has bound it to its pod."""
 
 
 @dataclass
@@ -112,7 +115,7 @@ class PermitModel(Lifecycles):
         """By the ID of the request."""
         self.states = defaultdict(State)
         self.recreation_limits = {}
-        """By deleted custom resource, the moment until which a successor takes over its leases."""
+        """By deleted custom resource, the moment until which a successor takes over the leases of programs."""
         self.endless_orphans = set()
         """The keys at which a lease was renewed without an end while their resource was deleted."""
         self.with_expiring_keys = set()
@@ -157,12 +160,13 @@ class PermitModel(Lifecycles):
         lease.has_ended = True
         lease.promises.clear()
 
-    def forget(self, ref):
+    def forget(self, ref, *, keeps_bound=False):
         """Expect nothing of an object and its keys any more, except higher tokens, and that no hold begins again."""
         for name in self.with_keys(ref):
             state = self.states[name]
             for lease in state.leases.values():
-                lease.promises.clear()
+                endless = {member: end for member, end in lease.promises.items() if end == math.inf}
+                lease.promises = endless if keeps_bound and lease.is_bound else {}
             state.pauses, state.newest_ms, state.closed_until, state.full_window = {}, 0, 0, (0, 0)
             state.stopped_token = ""
 
@@ -185,27 +189,32 @@ class PermitModel(Lifecycles):
         for key in self.refs_of(ref)[1:]:
             ends = self.stored.scores(f"{keys_of(key).meta}:leases")
             for lease in self.states[key].leases.values():
-                if ends.get(lease.entry) == math.inf:
+                if ends.get(lease.entry) == math.inf and not lease.is_bound:
                     lease.promises.clear()
 
     def define(self, ref, spec, owner):
         if abs(self.recreation_limits.get(ref, 0) - self.now) <= 1:
             self.bench.clock.advance(3)  # in that very millisecond, either outcome is right
             self.check_keys()
-        self.recreation_limits.pop(ref, None)
+        is_late = self.recreation_limits.pop(ref, math.inf) <= self.now
         former = self.specs.get(ref, spec)
         super().define(ref, spec, owner)
         is_window, was_window = getattr(spec, "window_ms", None), getattr(former, "window_ms", None)
         if (spec.keyed, is_window) != (former.keyed, was_window):
             # The successor is another kind of lock. Nothing says whether a pause lasts then.
             self.forget(ref)
-            for name in self.refs_of(ref):
-                self.states[name].pauses = self.stored_pauses(name) if self.is_current(name) else {}
+            self.accept_pauses(ref)
+        elif is_late:
+            self.accept_pauses(ref)  # a pod's lease may have kept some of them
         if spec.keyed and spec.key_ttl_ms == SHORT_KEY_TTL_MS:
             self.with_expiring_keys.add(ref)
         for name in self.refs_of(ref):
             self.note_spec(name, spec)
         self.endless_orphans -= {key for key in self.refs_of(ref)[1:] if self.is_current(key)}
+
+    def accept_pauses(self, ref):
+        for name in self.refs_of(ref):
+            self.states[name].pauses = self.stored_pauses(name) if self.is_current(name) else {}
 
     def note_spec(self, ref, spec):
         """Forget what a new spec has no place for."""
@@ -320,9 +329,10 @@ class PermitModel(Lifecycles):
     def check_keys(self):
         self.check_ttls()
         for parent, limit in self.recreation_limits.items():
-            # For a program, the guarantee "holds if you recreate it within a minute".
+            # For a program, the guarantee "holds if you recreate it within a minute". No episode lasts for the day
+            # that a bound lease gets.
             if self.now >= limit:
-                self.forget(parent)
+                self.forget(parent, keeps_bound=True)
         for parent in self.objects:
             for ref in self.refs_of(parent):
                 events = self.new_events(ref)
@@ -389,6 +399,8 @@ class PermitModel(Lifecycles):
             if not promises:
                 continue
             entry, end = lease.entry, max(promises.values())
+            if parent_of(ref) in self.recreation_limits:
+                end = min(end, self.now + HOUR)  # the successor removes the expiry of a bound lease again
             fields = self.stored.hash(f"{meta}:lease:{entry}")
             assert fields.get("token") == token, f"{entry} has lost {ref}"
             assert self.stored.scores(f"{meta}:leases").get(entry, 0) >= end, f"{entry} would lose {ref} early"

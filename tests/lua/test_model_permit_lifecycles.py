@@ -1,9 +1,9 @@
 """All features of permits meet each other, and resets, deletions, recreations and restores, in random order.
 
 The features are keys, overrides, windows, weights, slots, pauses, caps, members, holds, `maxHold`, `onConflict`, the
-grace period, and requests that are parked, name several objects or come before their object. This file has the steps,
-and checks their replies. `PermitModel` checks the keys in Redis after each call. At the end, every waiter gets its
-turn, and all permits are free.
+grace period, bound leases, and requests that are parked, name several objects or come before their object. This file
+has the steps, and checks their replies. `PermitModel` checks the keys in Redis after each call. At the end, every
+waiter gets its turn, and all permits are free.
 """
 
 import math
@@ -332,6 +332,25 @@ class Run(PermitModel):
         self.check_keys()
         return is_renewed
 
+    def binds(self):
+        """A script binds its leases to its pod. It never renews them, and may never release them."""
+        if not self.working:
+            return
+        client = self.random.choice(self.working)
+        spec = client.request.spec
+        for ref, token in client.tokens.items():
+            lease = self.states[ref].leases[str(token)]
+            if lease.entry != spec.holder or lease.promises.get(client, 0) <= self.now or ref in self.lost_leases:
+                continue
+            code, *_ = self.call(ref, "permit_bind", spec.holder, spec.member, "", TTL_MS, "installation", ref)
+            self.tell("binds", client.request.id, ref, code)
+            assert code == Code.RENEWED, f"{spec.holder} cannot bind {ref}"
+            lease.promises[client], lease.is_bound = math.inf, True
+            self.note_renewal(ref, -1)
+            self.check_keys()
+        if self.random.random() < 0.7:
+            self.working.remove(client)
+
     def note_renewal(self, ref, left_ms):
         if left_ms == -1 and keys_of(ref).key and parent_of(ref) in self.recreation_limits:
             self.endless_orphans.add(ref)
@@ -520,5 +539,5 @@ def test_permits_stay_right_through_all_lifecycles(fake, seed):
     run = Run(fake, seed)
     steps = {run.comes: 9, run.tries: 1.5, run.gives_up: 1.5, run.renews: 2, run.leaves: 5, run.dies: 0.5}
     steps |= {run.comes_in_hold: 3, run.keeps_holds: 0.5, run.ends_run: 0.7, run.is_released_by_force: 0.5}
-    steps |= {run.pauses: 1.5, run.resumes: 1.5, run.time_passes: 3, run.has_outage: 0.4}
+    steps |= {run.pauses: 1.5, run.resumes: 1.5, run.time_passes: 3, run.has_outage: 0.4, run.binds: 2}
     run.play(steps, length=50)

@@ -2,11 +2,16 @@
 
 import pytest
 
+from konductor_core.flows.acquisition import binding
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import DAY, HOUR
+from konductor_core.values.identity import Kind
+from konductor_core.values.process import Owner
 from tests.releases.choosing import stored_by
 from tests.releases.programs import k, old
 from tests.support.clocks import AgeingClock
-from tools.releases import FIRST, releases
+from tools.releases import ELEVENTH, FIRST, releases, since
 
 __all__ = ["k", "old"]
 
@@ -20,7 +25,7 @@ def let_a_year_pass(server):
         AgeingClock(client).advance(365 * DAY)
 
 
-@stored_by([release for release in releases() if release != FIRST])
+@stored_by([release for release in releases() if release != FIRST and release not in since(ELEVENTH)])
 def test_a_stored_default_looks_written_until_the_object_is_defined_again(old, k, server):
     old("k.once('x').define(keyed=True)")
     assert old(FINISH) == "ran"
@@ -52,4 +57,41 @@ def test_a_key_that_the_previous_release_holds_outlasts_a_key_ttl_that_is_writte
     old("k.mutex('x', key='a').lock(ttl='9000h')")
     k.mutex("x").define(keyed=True, on_conflict="KeepNewest", key_ttl="1m")
     let_a_year_pass(server)
+    assert k.mutex("x", key="a").status().phase == "Locked"
+
+
+def bind_key(k):
+    """Let a script in a pod hold `mutex/x/a`, of a custom resource."""
+    pod, keys = Owner("load", "uid-load", "node", installation="blue"), ObjectKeys("etl", Kind.MUTEX, "x", "a")
+    request = AcquireRequest((keys,), (1,), "script", owner=pod)
+    k.mutex("x").define(keyed=True, owner="cr/1")
+    k.driver.call(request.call("try"))
+    assert k.driver.run(binding.bind([keys], "script", pod, 30_000))
+
+
+def test_a_bound_key_outlasts_the_calls_of_the_previous_release_between_deletion_and_successor(old, k, server):
+    bind_key(k)
+    k.mutex("x").delete("cr/1")
+    assert old("k.mutex('x', key='a').status().phase") == "Locked"
+    k.mutex("x").define(keyed=True, owner="cr/2")
+    let_a_year_pass(server)
+    assert old("k.mutex('x', key='a').status().phase") == "Locked"
+    assert old("k.mutex('x', key='a').force_release('script')") == "released"
+    assert k.mutex("x", key="a").lock(timeout=0)
+
+
+@pytest.mark.parametrize("age_ms, key_count", [(23 * HOUR, 1), (25 * HOUR, 0)])
+def test_a_successor_of_the_previous_release_keeps_a_bound_key_for_the_day(old, k, server, age_ms, key_count):
+    bind_key(k)
+    k.mutex("x").delete("cr/1")
+    assert old("k.mutex('x').define(keyed=True, owner='cr/2').action") == "created"
+    with server.client() as client:
+        AgeingClock(client).advance(age_ms)
+    assert [key.phase for key in k.mutex("x").keys().statuses] == key_count * ["Locked"]
+
+
+def test_a_successor_takes_over_a_bound_key_that_the_previous_release_has_deleted(old, k):
+    bind_key(k)
+    assert old("k.mutex('x').delete('cr/1')") == "True"
+    k.mutex("x").define(keyed=True, owner="cr/2")
     assert k.mutex("x", key="a").status().phase == "Locked"

@@ -37,7 +37,7 @@ local shift = tonumber(ARGV[1])
 local function text(number) return string.format('%.0f', number) end
 local moment_scores = {
   leases = true, ageing = true, arrivals = true, waiters = true, dirty = true, awaited = true, keys = true,
-  ends = true, wanted = true, holds = true, lasting = true,
+  ends = true, wanted = true, holds = true, lasting = true, bound = true,
 }
 local moment_fields = {
   'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',

@@ -157,7 +157,7 @@ class UsageReader:
     async def clear(self, namespace: str, *, keep_leases: bool = False) -> None:
         """Delete all keys of a namespace, also those that Konductor did not write.
 
-        When a custom resource is deleted, its leases stay for a minute, so that a new one of the same name can take
+        When a custom resource is deleted, its leases stay for up to a day, so that a new one of the same name can take
         them over. `keep_leases` spares those. The script knows such an object by the field `former` in its hash.
         It also spares the note that the namespace had guests, which tells a repeated clean-up to keep those leases.
         """

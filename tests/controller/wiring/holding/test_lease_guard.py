@@ -288,7 +288,7 @@ async def test_a_deleted_mirror_keeps_its_pods_lock_too(world):
 
 
 @KEYED
-async def test_a_deleted_resource_leaves_nothing_once_its_pod_has_ended(world, key):
+async def test_the_next_resource_frees_the_bound_lease_of_a_pod_that_has_ended_meanwhile(world, key):
     replica = await leading(world, key)
     start(world, "p", M + key)
     await world.wait(2 * TTL)
@@ -299,6 +299,7 @@ async def test_a_deleted_resource_leaves_nothing_once_its_pod_has_ended(world, k
     assert [name for name in world.redis.keys("*mutex*") if world.redis.ttl(name) < 0 and "dirty" not in name] == []
     await world.wait(61)
     await replica.apply(M, keyed=bool(key))
+    await world.wait(60)  # longer than the grace period of a pod that has vanished
     assert world.hold(M + key, "next").token
 
 
