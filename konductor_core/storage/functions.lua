@@ -1,5 +1,5 @@
-#!lua name=konductor_8b8f09bb2d
-local LIBRARY = 'konductor_8b8f09bb2d'
+#!lua name=konductor_f24d91610b
+local LIBRARY = 'konductor_f24d91610b'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -7998,6 +7998,7 @@ operation('permit_stay', FREES, function()
 end)
 end
 do
+local keep_spare = lib[79]
 local pod_fields = lib[67]
 local hold_records = lib[120]
 local save, set, wake = lib[36], lib[37], lib[38]
@@ -8090,6 +8091,10 @@ function lost_leases.bring_back(object, lease)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
+  end
+  local may_have_pod = (lease.uid or '') ~= '' or lease.remaining_members
+  if may_have_pod then
+    keep_spare(object, lease.holder, moment)
   end
   local is_bound = lease.grace -- only a bound lease has this field
   if is_bound then

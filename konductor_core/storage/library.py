@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_8b8f09bb2d"
+NAME: Final = "konductor_f24d91610b"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -3,7 +3,7 @@
 -- - `<namespace>:pulse`, a string with three moments: when a controller last reached Redis, which controllers note
 --   every few seconds, and the two that `read_pulse` returns.
 -- - `<object>:spare:<holder>`, a copy of a lease's hash, with the lease's expiry as `ends`. The lease's own hash
---   expires in any case, so each renewal by a pod leaves this copy.
+--   expires in any case, so each renewal by a pod leaves this copy, and so does a restore.
 --
 -- A spare copy only prolongs a lease that is still in `<object>:leases`, with `ends` as its score. So it never brings
 -- back a lease that was released, or whose permits were freed for others.

@@ -12,6 +12,7 @@
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
+--@import grace: keep_spare
 --@import guests: pod_fields
 --@import hold_records: hold_records
 --@import journal: save, set, wake
@@ -124,6 +125,11 @@ function lost_leases.bring_back(object, lease)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', lease_hash, text(moment))
+  end
+  local may_have_pod = (lease.uid or '') ~= '' or lease.remaining_members
+  if may_have_pod then
+    -- With this copy, the pod can still renew after an outage of Redis that begins before its next renewal.
+    keep_spare(object, lease.holder, moment)
   end
   local is_bound = lease.grace -- only a bound lease has this field
   if is_bound then

@@ -3,7 +3,9 @@
 import pytest
 
 from konductor_core import LeaseLost
+from konductor_core.controller.objects.recovered_state import recover, recover_keyed
 from konductor_core.flows.maintenance import pulse
+from konductor_core.flows.maintenance.restore import restore
 from konductor_core.storage.reply_codes import Code
 from tests.lua.bench import NAMESPACE
 from tests.lua.conftest import real_bench
@@ -137,3 +139,36 @@ def test_a_shared_lease_gets_a_grace_period_after_each_renewal(fake):
         beat(fake)
         fake.clock.advance(600_000)
         assert [member.renew(token) for member in members] == [Code.RENEWED] * 2
+
+
+def lose_and_restore(bench, name):
+    """Let Redis lose its data, and restore the semaphore or its key from the last status."""
+    parent = bench.k.semaphore("x").status()
+    state, _ = recover(bench.k.semaphore("x", key=name.partition("/")[2] or None).status().to_dict(), parent.spec)
+    bench.client.flushall()
+    within = {"within": parent.epoch} if parent.spec.keyed else {}
+    assert bench.k.driver.run(restore(bench.keys(name), parent.spec, {}, "cli", state, **within))
+    if parent.spec.keyed:
+        parent_state, _ = recover_keyed(parent.to_dict(), parent.spec)
+        assert bench.k.driver.run(restore(bench.keys(), parent.spec, {}, "cli", parent_state))
+
+
+@pytest.mark.parametrize("name", ["x", "x/key"])
+@pytest.mark.parametrize("pods", ["a", "ab"], ids=["one pod", "shared"])
+def test_a_restored_lease_outlasts_an_outage_before_its_first_renewal(fake, name, pods):
+    fake.semaphore(1, keyed="/" in name)
+    members = [fake.pod(pod, "job", f"semaphore/{name}", ttl_ms=TTL) for pod in pods]
+    (token,) = {member.wait().token for member in members}
+    lose_and_restore(fake, name)
+    beat(fake)
+    fake.clock.advance(3 * TTL)
+    assert not fake.ask("rival", name=name).attempt().granted
+    assert {member.renew(token) for member in members} == {Code.RENEWED}
+
+
+def test_a_restored_lease_outside_pods_ends_with_its_ttl(fake):
+    holding(fake, pod="")
+    lose_and_restore(fake, "x")
+    beat(fake)
+    fake.clock.advance(TTL)
+    assert not is_taken(fake)
