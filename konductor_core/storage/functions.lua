@@ -1,5 +1,5 @@
-#!lua name=konductor_f24d91610b
-local LIBRARY = 'konductor_f24d91610b'
+#!lua name=konductor_172eca3b2e
+local LIBRARY = 'konductor_172eca3b2e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -152,10 +152,14 @@ local FREEING = {
   HDEL = true, PERSIST = true, PEXPIRE = true, PEXPIREAT = true, SREM = true, UNLINK = true, ZREM = true,
   ZREMRANGEBYRANK = true,
 }
+local ELECTION = '}:semaphore:konductor-controller'
 local function all_commands()
   return redis.call, redis.pcall
 end
-local function thrifty_commands()
+local function thrifty_commands(key)
+  if key and key:sub(-#ELECTION) == ELECTION then
+    return all_commands()
+  end
   local has_freed = false
   local function refusal(command)
     if FREEING[command] then
@@ -182,11 +186,11 @@ local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
-      call, try = commands()
+      local key, key_hash = keys[1], nil
+      call, try = commands(key)
       if not unpack then
         ipairs, math, pairs, string, tonumber, unpack = builtins()
       end
-      local key, key_hash = keys[1], nil
       if shortcut and key then
         local reply
         reply, key_hash = shortcut(key, args)

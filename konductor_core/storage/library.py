@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_f24d91610b"
+NAME: Final = "konductor_172eca3b2e"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

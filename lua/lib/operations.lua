@@ -17,6 +17,9 @@ local FREEING = {
   ZREMRANGEBYRANK = true,
 }
 
+-- The ending of the Redis key of the semaphore with which the controllers elect their leader.
+local ELECTION = '}:semaphore:konductor-controller'
+
 -- Returns `call` and `try` that leave every decision to the server. `try` returns an error in place of raising it.
 local function all_commands()
   return redis.call, redis.pcall
@@ -24,8 +27,12 @@ end
 
 -- Returns `call` and `try` for a full server. As the server does with a plain script, they refuse commands that need
 -- memory until one has run that may free some. So a confirmation, a heartbeat or an unchanged definition works, and
--- anything new is refused before it has written.
-local function thrifty_commands()
+-- anything new is refused before it has written. `key` is the Redis key that routes the call.
+local function thrifty_commands(key)
+  -- The election takes a few kilobytes, and without a leader nothing would free locks or memory.
+  if key and key:sub(-#ELECTION) == ELECTION then
+    return all_commands()
+  end
   local has_freed = false
   -- Returns the error that the server would give for a command, or nil if it may run.
   local function refusal(command)
@@ -56,11 +63,11 @@ local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
-      call, try = commands()
+      local key, key_hash = keys[1], nil
+      call, try = commands(key)
       if not unpack then
         ipairs, math, pairs, string, tonumber, unpack = builtins()
       end
-      local key, key_hash = keys[1], nil
       if shortcut and key then
         local reply
         reply, key_hash = shortcut(key, args)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import pytest
 
-from konductor_core import Konductor, Settings
+from konductor_core import Konductor, Settings, Unavailable
 from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.leader import EXPIRY_MARGIN_SECONDS, Leader
 from tests.support.servers import PATIENCE, until
@@ -182,3 +182,19 @@ def test_a_standby_leads_after_the_leader_and_the_data_of_redis_were_lost_togeth
         server.kill()
         server.start()
     until(lambda: second.leads, "the second leads")
+
+
+def test_a_full_redis_elects_a_leader_through_a_rollout(fresh_server: FreshServer, start: Start) -> None:
+    """Only a leader frees the locks of ended pods, and the memory of deleted objects."""
+    server = fresh_server()
+    with Konductor(server.url, namespace="konductor-system") as k, server.client() as admin:
+        k.mutex("other").define()  # loads the functions
+        admin.config_set("maxmemory", 1)
+        first = start(server, "one", LONG)
+        until(lambda: first.leads, "the first leads")
+        second = start(server, "two", LONG)
+        until(lambda: k.semaphore("konductor-controller").status().waiting, "the second waits")
+        first.end(signal.SIGTERM)
+        until(lambda: second.leads, "the second leads")
+        with pytest.raises(Unavailable, match="out of memory"):
+            k.mutex("other").lock(timeout=0)

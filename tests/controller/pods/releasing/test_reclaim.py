@@ -239,3 +239,18 @@ async def test_a_pod_keeps_its_leases_until_its_keeper_stops(server, monkeypatch
         assert await holders(stage) == {"works"}
         keeping.cancel()
         await only(stage)
+
+
+async def test_a_controller_that_starts_on_a_full_redis_releases_the_leases_of_ended_pods(fresh_server) -> None:
+    server = fresh_server()
+    async with Stage(server.url) as stage:
+        async with stage.controller():
+            await stage.api.apply(S, "s", {"permits": 1})
+            await stage.shown("s", S, available=1)
+            await pods.acquire(stage, "a", pod="a", uid=await pods.new(stage, "a"), ttl_ms=0)
+            await stage.shown("s", S, inUse=1)
+        with server.client() as admin:
+            admin.config_set("maxmemory", 1)
+        await pods.end(stage, "a")
+        async with stage.controller():
+            await only(stage)
