@@ -44,10 +44,10 @@ def arrival() -> float:
 
 
 def ready() -> float:
-    """Probe a pod that is ready."""
+    """Run the hook of a keeper that is ready."""
     VOLUME.mkdir(exist_ok=True)
     (VOLUME / "ready").touch()
-    return run("konductor-sidecar", "ready")
+    return run("konductor-sidecar", "ready", "--wait")
 
 
 def bare() -> float:
@@ -68,12 +68,10 @@ def pod() -> float:
 
 
 def memory(*options: str) -> float:
-    """Return the MiB that a keeper has written to, after some probes. The kernel can drop or share all others."""
+    """Return the MiB that a keeper has written to after five seconds. The kernel can drop or share all others."""
     run("konductor-sidecar", "acquire", "semaphore/permits")
     keeper = start("konductor-sidecar", "keep", *options)
-    for _ in range(5):
-        time.sleep(1)
-        subprocess.call(["konductor-sidecar", "ready"], env=ENVIRONMENT)
+    time.sleep(5)
     rows = [row.split() for row in Path(f"/proc/{keeper.pid}/smaps_rollup").read_text(encoding="ascii").splitlines()]
     end(keeper)
     return sum(int(row[1]) for row in rows if row[0] == "Private_Dirty:") / 1024

@@ -1,7 +1,7 @@
 """The commands of `konductor-sidecar`, the program of the containers that the webhook adds to a pod.
 
 `wait`, `arrive`, `acquire` and `end-init` run in init containers. `keep` runs in the *keeper*, the native sidecar that
-renews the pod's *leases*: its granted locks and permits. `ready` is the keeper's hook or probe.
+renews the pod's *leases*: its granted locks and permits. `main` answers the keeper's hooks.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from konductor_core.values.durations import to_ms
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_namespace, split_key
 from konductor_sidecar import init_containers, init_end, keeper, relay
-from konductor_sidecar.ready import HOOK_PATIENCE, PATIENCE, is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -186,11 +185,7 @@ def acquire(
 )
 @click.option("--api", is_flag=True, help="Serve the local API on a Unix socket in the volume, and on loopback.")
 @click.option("--no-loopback", is_flag=True, help="Serve the API on the Unix socket only.")
-@click.option(
-    "--no-wait",
-    is_flag=True,
-    help="Exit 4 instead of queueing, if a lease has ended before the pod's own containers started.",
-)
+@click.option("--no-wait", is_flag=True, help="The pod has no acquire container: a failed start fails ready --wait.")
 @click.option("--before-acquire", is_flag=True, help="Wait for the grants of acquire --hand-over.")
 @click.option(
     "--release-after",
@@ -221,7 +216,6 @@ def keep(
     options = keeper.KeeperOptions(
         on_lost,
         namespace,
-        queues=not no_wait,
         takes_offers=before_acquire,
         release_after=release_after,
         init_grace_ms=None if init_grace is None else to_ms(init_grace),
@@ -243,14 +237,6 @@ def keep(
 def end_init(*, unless_lost: bool) -> None:
     """Tell the keeper that the init containers under the pod's leases have succeeded."""
     init_end.end_init(unless_lost=unless_lost)
-
-
-@sidecar.command()
-@click.option("--wait", "waits", is_flag=True, help=f"Wait up to {HOOK_PATIENCE:.0f} s for that.")
-@click.pass_context
-def ready(context: click.Context, *, waits: bool) -> None:
-    """Exit 0 if the keeper renews the pod's leases, else 1."""
-    context.exit(0 if is_ready(HOOK_PATIENCE if waits else PATIENCE) else 1)
 
 
 def perform(arguments: Sequence[str], where: object = None) -> int:

@@ -171,13 +171,12 @@ def acquire_all(
 
     - `amounts` maps IDs such as `semaphore/db` to permits. The objects are in `namespace`, by default the pod's.
     - With `hands_over`, the keeper (the pod's sidecar) runs already, and must take the grants before this returns.
+      A pod that acquires only from rate limits has no keeper.
     - With `is_hold`, the leases outlast the pod. The holder's name says until when.
     - With `is_keeper`, this process is the keeper.
     """
     volume = Volume(root(os.environ))
-    stale_files = (INIT_ENDED,) if hands_over else ("ready", "started")  # left by an earlier sandbox of the pod
-    for name in stale_files:
-        volume.remove(name)
+    volume.remove(INIT_ENDED)  # left by an earlier sandbox of the pod
     settings = Settings.load()
     holder = holder or settings.holder
     names = sorted(amounts)

@@ -3,8 +3,7 @@
 This sidecar is the *keeper*. A *lease* is a granted lock or permit, and a *grant* is its copy in the pod's volume.
 
 If the keeper dies, the kubelet restarts it. It then continues the leases that `leases.json` lists, under their tokens.
-A lease that has expired by then is lost. Only a keeper that starts after the acquire container acquires it again, if
-the pod's own containers have not started. The previous release's webhook uses that order in a pod that names its image.
+A lease that has expired by then is lost.
 
 With the API, `api.keeper` does this in asyncio.
 """
@@ -68,10 +67,8 @@ class KeeperOptions(NamedTuple):
     """The reaction to a lost lease: `continue`, `signal` or `delete-pod`."""
     namespace: str | None
     """The namespace of the locks; None for the pod's own."""
-    queues: bool
-    """Whether the keeper may wait to acquire a lease again that has ended before the app started."""
     takes_offers: bool
-    """True if the keeper starts before the acquire container, which hands its grants over."""
+    """True if the pod has an acquire container, which starts after the keeper and hands its grants over."""
     release_after: Sequence[str]
     """The keeper releases early when all of these containers have exited. If empty, it does not."""
     init_grace_ms: int | None = None
@@ -116,7 +113,7 @@ def keep(options: KeeperOptions, acquire: Callable[[list[str]], int] | None = No
             signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
             if acquire:
                 delegate.serve(volume, acquire)
-            pod_leases.adopt_all(queues=options.queues)
+            pod_leases.adopt_all()
             pod_leases.begin()
             while True:
                 pod_leases.check()

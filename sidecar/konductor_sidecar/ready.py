@@ -1,4 +1,4 @@
-"""`ready`: the postStart hook or the probe of the *keeper*, the sidecar that renews a pod's locks.
+"""`ready --wait`: the postStart hook of a *keeper* (the pod's sidecar) that only serves the local API.
 
 A pod's start waits for it, so it imports next to nothing.
 """
@@ -12,23 +12,17 @@ RUN_DIRECTORY = "/var/run/konductor"
 RUN_VARIABLE = "KONDUCTOR_RUN_DIRECTORY"
 """The variable that names the directory of the volume if it is mounted elsewhere."""
 
-
-PATIENCE = 3.0
-"""Seconds for which the probe waits for the keeper: a failed probe would be an Event of each healthy pod.
-
-Only the previous release's webhook adds the probe, to a pod that names its image.
-"""
-HOOK_PATIENCE = 100.0
+PATIENCE = 100.0
 """Seconds for which the hook waits. The kubelet restarts a keeper whose hook fails."""
 
 
-def is_ready(patience: float) -> bool:
-    """Wait at most `patience` seconds until the keeper renews the pod's leases, and return whether it does.
+def await_ready() -> bool:
+    """Wait at most `PATIENCE` seconds until the keeper is ready, and return whether it is.
 
     Returns False at once if the keeper has marked its start as failed.
     """
     folder = os.environ.get(RUN_VARIABLE) or RUN_DIRECTORY
-    end = time.monotonic() + patience
+    end = time.monotonic() + PATIENCE
     while not os.path.exists(f"{folder}/ready"):  # noqa: PTH110 - pathlib is slow
         if time.monotonic() > end or os.path.exists(f"{folder}/failed"):  # noqa: PTH110 - as above
             return False

@@ -47,7 +47,8 @@ INJECT: Final = f"""
 import json, sys
 from konductor_webhook.injection.containers import Defaults
 from konductor_webhook.injection.inject import inject
-print(json.dumps([inject(pod, Defaults(image="{DEFAULTS.image}")).pod for pod in json.loads(sys.argv[1])]))
+defaults = Defaults(image="{DEFAULTS.image}", namespace={DEFAULTS.namespace})
+print(json.dumps([inject(pod, defaults).pod for pod in json.loads(sys.argv[1])]))
 """
 PARSE: Final = """
 import json, runpy, sys
@@ -61,9 +62,9 @@ def added_containers(pods: list[Pod]) -> list[Pod]:
     return [added for injected in pods for added in injected["spec"]["initContainers"] if is_ours(added)]
 
 
-def run_hooks_and_probes(code: str, containers: list[Pod]) -> None:
+def run_hooks(code: str, containers: list[Pod]) -> None:
     """Run each command that the kubelet would execute in these containers. It must succeed without output."""
-    actions = [added.get("startupProbe") or added.get("lifecycle", {}).get("postStart") for added in containers]
+    actions = [added.get("lifecycle", {}).get("postStart") for added in containers]
     commands = {tuple(action["exec"]["command"]) for action in actions if action}
     assert commands
     for _program, *arguments in commands:
@@ -87,7 +88,7 @@ def test_its_image_has_all_commands_of_the_present_webhook(past: str) -> None:
     containers = added_containers([dict(admitted(sent).pod) for sent in PODS])
     started = json.loads(output_of(past, PARSE, str(ROOT / "tests/webhook/commands.py"), json.dumps(containers)))
     assert started == [parsed(added)[0] for added in containers]
-    run_hooks_and_probes(past, containers)
+    run_hooks(past, containers)
 
 
 @pytest.mark.usefixtures("_ready_keeper")
@@ -95,7 +96,7 @@ def test_the_present_image_has_all_commands_of_its_webhook(earlier_pods: list[Po
     containers = added_containers(earlier_pods)
     for added in containers:
         assert parsed(added)[0].startswith(added["args"][0])
-    run_hooks_and_probes(os.pathsep.join(sys.path), containers)
+    run_hooks(os.pathsep.join(sys.path), containers)
 
 
 def test_its_pods_from_a_backup_get_the_containers_of_new_pods(earlier_pods: list[Pod]) -> None:

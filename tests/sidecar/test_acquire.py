@@ -173,13 +173,6 @@ def test_a_wait_that_times_out_fails_it_with_nothing_held(pod):
     assert "timed out after 100ms waiting for barrier/b" in ended.err
 
 
-def test_it_removes_what_says_that_the_pod_has_started_in_a_former_sandbox(pod):
-    for name in ("ready", "started"):
-        (pod.volume / name).touch()
-    assert pod.run("acquire", "semaphore/load").code == 0
-    assert not {"ready", "started"} & {each.name for each in pod.volume.iterdir()}
-
-
 @pytest.mark.parametrize(
     "target, holders, state",
     [

@@ -62,13 +62,6 @@ def acquired(pod: Pod, ttl: str = TTL, **amounts: int) -> None:
     volume.write_grants(grants)
 
 
-def expired(pod: Pod) -> None:
-    """Leave in the volume a grant that has ended since."""
-    acquired(pod, "30s")
-    pod.k.semaphore("load").renew("load-1", ttl="100ms")
-    until(lambda: not is_held(pod), "it has ended")
-
-
 @contextmanager
 def outage(server):
     """Pause Redis for at least a TTL. It expires a lease later than the keeper, which would otherwise keep it again."""
@@ -96,16 +89,14 @@ def test_it_renews_what_was_acquired_under_the_same_token(pod: Pod) -> None:
     assert pod.token("load") == token
     assert pod.grant("load", "state") == "held"
     until(lambda: pod.grant("load", "expires-at") > end, "the keeper's next check has written the new expiry")
-    assert pod.run("ready").code == 0
+    assert pod.run("ready", "--wait").code == 0
     assert keeper.end(signal.SIGTERM).code == 0
 
 
-def test_a_probe_that_comes_before_the_keeper_is_ready_waits_for_it(pod: Pod) -> None:
-    """The kubelet makes an Event of each probe that fails."""
-    acquired(pod)
-    probe = pod.start("ready")
+def test_a_hook_that_comes_before_the_keeper_is_ready_waits_for_it(pod: Pod) -> None:
+    hook = pod.start("ready", "--wait")
     pod.keep()
-    assert probe.end().code == 0
+    assert hook.end().code == 0
 
 
 def test_on_term_it_gives_everything_back(pod: Pod) -> None:
@@ -116,7 +107,7 @@ def test_on_term_it_gives_everything_back(pod: Pod) -> None:
     assert not is_held(pod)
     assert not is_held(pod, "gpu")
     assert pod.grant("gpu", "state") == "released"
-    assert pod.run("ready").code == 1
+    assert not (pod.volume / "ready").exists()
 
 
 @pytest.mark.parametrize("delay", [0.03, 0.12, 0.25])
@@ -228,26 +219,6 @@ def test_a_term_ends_it_although_redis_never_answers(fragile: Pod, fragile_serve
     fragile_server.resume()
 
 
-def test_a_grant_that_ends_before_the_pods_containers_start_is_acquired_again(pod: Pod) -> None:
-    expired(pod)
-    token = pod.grant("load", "token")
-    keeper = pod.keep()
-    assert "acquiring it again" in keeper.said("ended before the pod's own containers started")
-    assert pod.grant("load", "token") == str(pod.token("load")) != token
-    assert pod.grant("load", "state") == "held"
-
-
-def test_a_term_while_it_acquires_again_leaves_nothing_behind(pod: Pod) -> None:
-    expired(pod)
-    pod.k.semaphore("load").acquire(holder="another")
-    keeper = pod.start("keep")
-    until(lambda: pod.k.semaphore("load").status().waiting == 1, "it waits")
-    keeper.process.send_signal(signal.SIGTERM)
-    assert keeper.end().code == 0
-    status = pod.k.semaphore("load").status()
-    assert (status.waiting, status.holders[0].holder) == (0, "another")
-
-
 def test_an_unreported_loss_is_reported_by_the_next_keeper(fragile: Pod, fragile_server: Server) -> None:
     acquired(fragile)
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="300ms")
@@ -273,7 +244,7 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
 
     sys.setprofile(pause)
     try:
-        pod_leases.adopt_all(queues=True)
+        pod_leases.adopt_all()
     finally:
         sys.setprofile(None)
     pod_leases.check()
@@ -304,7 +275,7 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
     volume = Volume(str(pod.volume))
     volume.write_grants([grant._replace(lost=True) for grant in volume.read_grants()])
     pod_leases = PodLeases(in_pod(pod), volume, UID, lambda *_: None, lambda: None)
-    pod_leases.adopt_all(queues=True)
+    pod_leases.adopt_all()
 
     def stop(frame, event, _):
         if event == "call" and frame.f_code.co_name == during:
@@ -323,7 +294,7 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
 def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> None:
     acquired(pod, "30s", load=1, gpu=2)
     pod_leases = PodLeases(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
-    pod_leases.adopt_all(queues=True)
+    pod_leases.adopt_all()
     with full_of_threads():
         pod_leases.release_all(RELEASE_TIMEOUT)
     assert not is_held(pod, "load")
@@ -334,7 +305,7 @@ def test_a_lease_without_an_end_is_confirmed_only_once_in_a_heartbeat(pod):
     pod.k.semaphore("load").define(permits=1, ttl="0")
     assert pod.run("acquire", "semaphore/load=1").code == 0
     pod_leases = PodLeases(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
-    pod_leases.adopt_all(queues=True)
+    pod_leases.adopt_all()
     pod_leases.held[0].checked_ms += HOUR
     before = renewals(pod)
     pod_leases.check()
@@ -452,8 +423,9 @@ def modules(pod: Pod, *arguments: str) -> set[str]:
     return imported("-c", run) - imported("-c", "pass")
 
 
-def test_the_probe_imports_nothing(pod: Pod) -> None:
-    assert modules(pod, "ready") == {"konductor_sidecar", "konductor_sidecar.main", "konductor_sidecar.ready"}
+def test_the_hook_imports_nothing(pod: Pod) -> None:
+    (pod.volume / "ready").touch()
+    assert modules(pod, "ready", "--wait") == {"konductor_sidecar", "konductor_sidecar.main", "konductor_sidecar.ready"}
 
 
 def test_a_container_imports_neither_the_api_nor_the_models(pod: Pod) -> None:
@@ -462,7 +434,7 @@ def test_a_container_imports_neither_the_api_nor_the_models(pod: Pod) -> None:
     assert not found & {"konductor_sidecar.api", "konductor_core.models.semaphore"}
 
 
-def test_the_probe_looks_where_the_webhook_mounts_the_volume() -> None:
+def test_the_hook_looks_where_the_webhook_mounts_the_volume() -> None:
     assert ready.RUN_DIRECTORY == RUN_DIRECTORY
 
 
@@ -485,20 +457,15 @@ def test_as_the_first_process_of_a_container_it_collects_orphans_and_ends_on_ter
         outer.wait()
 
 
-@pytest.mark.parametrize("api", [(), ("--api", "--no-loopback")])
-def test_with_no_wait_it_fails_its_hook_holding_nothing_until_all_its_leases_are_free(pod, api):
-    acquired(pod, "1m", gpu=1, load=1)
-    pod.k.semaphore("load").release("load-1")
-    other = pod.k.semaphore("load").acquire(holder="another")
-    keeper = pod.start("keep", "--no-wait", *api)
-    assert (pod.run("ready", "--wait").code, is_held(pod, "gpu"), keeper.process.poll()) == (1, False, None)
+def test_with_no_wait_a_keeper_that_cannot_start_fails_its_hook_and_waits_for_the_kubelet(pod):
+    command = ("keep", "--no-wait", "--api", "--no-loopback")
+    keeper = pod.start(*command, KONDUCTOR_RETRIES="many")
+    assert (pod.run("ready", "--wait").code, keeper.process.poll()) == (1, None)
     keeper.process.terminate()  # as the kubelet does after a failed hook
-    assert keeper.end().code == 4
+    assert keeper.end().code == 64
     hook = pod.start("ready", "--wait")
-    other.release()
-    pod.keep("--no-wait", *api)
+    pod.start(*command)
     assert hook.end().code == 0
-    assert [pod.grant(name, "token") for name in ("gpu", "load")] == [str(pod.token("gpu")), str(pod.token("load"))]
 
 
 def test_a_request_for_a_lease_in_doubt_is_told_to_try_again_and_then_works(fragile, fragile_server):

@@ -149,27 +149,6 @@ def test_the_status_annotation_only_reports() -> None:
     assert admitted(sent).pod == admitted(pod(ALL)).pod
 
 
-@pytest.mark.parametrize(
-    "start_fields",
-    [
-        {"startupProbe": {"exec": {"command": ["konductor-sidecar", "ready"]}, "periodSeconds": 1}},
-        {"lifecycle": {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}},
-    ],
-    ids=["probe", "hook"],
-)
-def test_a_restored_pod_whose_keeper_follows_the_acquire_becomes_like_a_new_pod(start_fields):
-    annotations = {"wait-barrier": "a", "acquire-mutex": "m", "early-release": "true"}
-    restored = injected(annotations)
-    keeper, acquire = restored["spec"]["initContainers"]
-    del keeper["lifecycle"], restored["spec"]["shareProcessNamespace"]
-    restored["spec"]["initContainers"] = [
-        {**acquire, "name": "konductor-wait-barrier-a", "args": ["wait", "barrier/a"]},
-        {**acquire, "args": ["acquire", "mutex/m"]},
-        {**keeper, "args": ["keep", "--on-lost", "continue"], **start_fields},
-    ]
-    assert again(restored) == injected(annotations)
-
-
 def test_a_startup_probe_of_another_webhook_stays():
     probed = changed(injected(ALL), "konductor-keeper", startupProbe={"exec": {"command": ["/agent/started"]}})
     assert again(probed) == probed

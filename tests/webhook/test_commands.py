@@ -12,7 +12,7 @@ from tests.webhook.pods import container, injected, named
 LOCK = {"acquire-mutex": "schema"}
 INIT = [container("fetch"), container("proxy", restartPolicy="Always"), container("migrate")]
 BARRIER, GATE = ObjectRef(Kind.BARRIER, "", "b", "eu"), ObjectRef(Kind.GATE, "", "g")
-KEEPER = KeeperOptions("continue", None, queues=True, takes_offers=True, release_after=())
+KEEPER = KeeperOptions("continue", None, takes_offers=True, release_after=())
 MIGRATING = {"on_lost": "delete-pod", "init_grace_ms": 600_000}
 ACQUIRE = {
     "ttl": None,

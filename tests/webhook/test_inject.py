@@ -147,7 +147,7 @@ def test_the_keeper_is_a_native_sidecar_whose_hook_awaits_its_readiness_only_wit
     assert [each.get("restartPolicy") for each in holding["spec"]["initContainers"]] == ["Always", None]
     keeper = named(holding, "konductor-keeper")
     assert "startupProbe" not in keeper
-    assert keeper["lifecycle"]["postStart"]["exec"]["command"] == ["konductor-sidecar", "--version", "await-handler"]
+    assert keeper["lifecycle"]["postStart"]["exec"]["command"] == ["konductor-sidecar", "await-handler"]
     hook = {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}
     assert named(serving, "konductor-keeper")["lifecycle"] == hook
 

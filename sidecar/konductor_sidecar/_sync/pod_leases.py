@@ -21,7 +21,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from koncli.output.formats import message
-from konductor_core.errors import KonductorError, LeaseLost, NotFound, WouldBlock
+from konductor_core.errors import KonductorError, LeaseLost, NotFound
 from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.leases import ENDED, lost_detail
 from konductor_core.flows.maintenance import presence
@@ -33,7 +33,7 @@ from konductor_core.values.process import owner
 from konductor_sidecar import hand_over
 from konductor_sidecar.init_end import INIT_ENDED
 from konductor_sidecar.limits import all_in_time, in_time
-from konductor_sidecar.volume import HELD, LOST, RELEASED, UNKNOWN, Grant, Volume, as_grant, boot_ms, expiry_ms
+from konductor_sidecar.volume import HELD, LOST, RELEASED, UNKNOWN, Grant, Volume, boot_ms, expiry_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -116,7 +116,7 @@ class PodLeases:
         self.is_loss_final = False
         """True if `on_lost` signals the app. A lease is then lost once its TTL has passed, even if Redis has it."""
         self.takes_offers = False
-        """True if the keeper was started before the acquire container, which hands its grants over."""
+        """True if the pod has an acquire container, which hands its grants over."""
         self.app_has_exited = False
         """Once this is true, the next check releases all leases."""
         self.init_grace_ms: int | None = None
@@ -167,24 +167,12 @@ class PodLeases:
 
     # ---- taking leases over
 
-    def adopt_all(self, *, queues: bool) -> None:
-        """Take over the grants in the volume.
-
-        A lease that has ended before the app started is acquired again. If that needs a wait and `queues` is False,
-        this releases everything and raises `WouldBlock`. A keeper without a startup probe must not wait, because a
-        restarted kubelet would take the running keeper for ready, and start the app.
-        """
-        grants = self.volume.read_grants()
+    def adopt_all(self) -> None:
+        """Take over the grants that an earlier keeper has left in the volume."""
         if self.takes_offers:
             self.volume.write("", "started")  # the app may start as soon as the keeper has taken any grant
-        try:
-            for grant in grants:
-                self._adopt(grant, queues=queues)
-        except WouldBlock as error:
-            self.release_all(CALL_TIMEOUT)
-            self.volume.write_grants(grants)
-            error.hint = "the keeper tries again at its next start; delete the pod to let its successor queue"
-            raise
+        for grant in self.volume.read_grants():
+            self._adopt(grant)
         self.save()
 
     def begin(self) -> None:
@@ -219,23 +207,15 @@ class PodLeases:
         if grants:
             self._announce()
 
-    def _adopt(self, grant: Grant, *, queues: bool) -> None:
-        """Take over a grant of the acquire container or of an earlier keeper.
-
-        An expired lease is lost if the pod's own containers have started. Before that it is acquired again, because no
-        container has relied on it.
-        """
+    def _adopt(self, grant: Grant) -> None:
+        """Take over a grant of an earlier keeper. A lease that has expired since is lost."""
         # An earlier keeper has recorded the loss, in its list of grants or in the state file that the app reads.
         is_shown_lost = grant.shown and self.volume.state(grant) in {LOST, UNKNOWN}
-        was_lost = grant.lost or (is_shown_lost and self.volume.has("started"))
-        if was_lost:
+        if grant.lost or is_shown_lost:
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
         # Confirming a lease renews it. A lease that its container renews must still expire if that container hangs.
         seconds_left = self._confirm(grant) if grant.renewing else grant.seconds_left()
-        if seconds_left <= 0 and grant.shown and not self.volume.has("started"):
-            # A timeout of None waits without end, and 0 tries once.
-            grant, seconds_left = self._acquire_again(grant, None if queues else 0)
         self._keep(grant, seconds_left)
 
     def _keep(self, grant: Grant, seconds_left: float) -> None:
@@ -274,15 +254,6 @@ class PodLeases:
             message(f"{grant.object}: {str(error) or 'no answer in time'}; trying again until the lease ends")
             return grant.seconds_left()
         return renewed.expires_in
-
-    def _acquire_again(self, grant: Grant, timeout: float | None) -> tuple[Grant, float]:
-        """Acquire an ended lease anew. Return the new grant, and the seconds until it expires."""
-        message(f"{grant.object}: the lease ended before the pod's own containers started; acquiring it again")
-        ttl = grant.ttl_ms / 1000 or None
-        lease = self._handle(grant.object).take(grant.permits, ttl, timeout, holder=grant.holder, renew=False)
-        grant = as_grant(grant.object, lease)
-        self.volume.show(grant, HELD)
-        return grant, lease.expires_in
 
     # ---- while leases are held
 

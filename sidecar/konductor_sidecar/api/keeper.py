@@ -36,7 +36,7 @@ async def keep(options: KeeperOptions, *, loopback: bool) -> None:
         k.driver.claims = False  # a lease needs its whole TTL from the start, as the API and volume show its expiry
         pod_leases = ApiPodLeases(k, volume, uid, partial(react, options.on_lost, uid), wakeup.set)
         options.assign(pod_leases, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, wakeup.set))
-        keeping = asyncio.create_task(_keep(pod_leases, wakeup, loopback=loopback, queues=options.queues))
+        keeping = asyncio.create_task(_keep(pod_leases, wakeup, loopback=loopback))
         stopping = asyncio.create_task(stop.wait())
         await asyncio.wait({keeping, stopping}, return_when=asyncio.FIRST_COMPLETED)
         volume.remove("ready")
@@ -57,9 +57,9 @@ def _handle_signals(stop: asyncio.Event) -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
 
 
-async def _keep(pod_leases: ApiPodLeases, wakeup: asyncio.Event, *, loopback: bool, queues: bool) -> None:
+async def _keep(pod_leases: ApiPodLeases, wakeup: asyncio.Event, *, loopback: bool) -> None:
     """Take over the leases, start the API, and check the leases periodically or on `wakeup`, until cancelled."""
-    await pod_leases.adopt_all(queues=queues)
+    await pod_leases.adopt_all()
     server = HttpServer(Routes(pod_leases).answer, pod_leases.volume.path("api.sock"))
     await server.start(loopback=loopback)
     pod_leases.begin()

@@ -28,7 +28,7 @@ def keeping(sandbox, *names, ttl=None, **attributes):
 def restarted(sandbox, **attributes):
     pod_leases = sandbox.pod_leases(**attributes)
     sandbox.said()
-    pod_leases.adopt_all(queues=False)
+    pod_leases.adopt_all()
     pod_leases.begin()
     return pod_leases
 

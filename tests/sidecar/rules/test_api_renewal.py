@@ -48,7 +48,7 @@ class Keeper:
         for held in self.pod_leases.entries:
             held.lease._give_up()
         self.pod_leases = self._new_pod_leases()
-        self.run(self.pod_leases.adopt_all(queues=False))
+        self.run(self.pod_leases.adopt_all())
 
     def listed(self):
         """Return what `GET /v1/held` says."""
@@ -57,7 +57,7 @@ class Keeper:
 
     def take_over(self, *names):
         self._sandbox.acquire(*names)
-        self.run(self.pod_leases.adopt_all(queues=False))
+        self.run(self.pod_leases.adopt_all())
         self.pod_leases.begin()
 
     def post(self, name, verb, **fields):

@@ -40,8 +40,6 @@ def barriers(sandbox, *opened):
 @pytest.mark.parametrize("hands_over", [False, True])
 def test_the_grants_are_those_of_redis_and_are_left_for_the_keeper(sandbox, hands_over):
     keeper_runs(sandbox)
-    for name in ("ready", "started"):
-        sandbox.volume.write("", name)
     sandbox.acquire(LOAD, GPU, ttl="45s", **{"hands_over": True} if hands_over else {})
     leases = {name: sandbox.lease(name) for name in (GPU, LOAD)}
     assert {(lease.holder, lease.uid, lease.ttl_ms, lease.hold) for lease in leases.values()} == {
@@ -50,7 +48,6 @@ def test_the_grants_are_those_of_redis_and_are_left_for_the_keeper(sandbox, hand
     grants = [(grant.object, grant.token) for grant in sandbox.volume.read_grants()]
     assert grants == [(name, lease.token) for name, lease in leases.items()]
     assert (sandbox.shown(), sandbox.shown("token")) == ("held", str(leases[LOAD].token))
-    assert sandbox.volume.has("ready") == sandbox.volume.has("started") == hands_over
     assert sandbox.said() == [
         f"acquired {name}=1 as load-1, token {lease.token}, expires in 45s unless renewed"
         for name, lease in leases.items()

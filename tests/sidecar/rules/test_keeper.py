@@ -9,7 +9,6 @@ import fakeredis
 import pytest
 
 from koncli.terminated import TerminatedError
-from konductor_core import WouldBlock
 from konductor_core.flows.acquisition.leases import ENDED, lost_detail
 from konductor_core.flows.maintenance import presence
 from konductor_core.flows.maintenance.restore import restore
@@ -81,10 +80,8 @@ def test_the_lease_of_a_key_in_a_shared_namespace_is_kept_and_released_there(san
     host.mutex("m").define(keyed=True)
     sandbox.acquire("mutex/m/orders", namespace="warehouse")
     pod_leases = sandbox.pod_leases()
-    keeper.KeeperOptions("continue", "warehouse", queues=True, takes_offers=False, release_after=()).assign(
-        pod_leases, UID, None
-    )
-    pod_leases.adopt_all(queues=False)
+    keeper.KeeperOptions("continue", "warehouse", takes_offers=False, release_after=()).assign(pod_leases, UID, None)
+    pod_leases.adopt_all()
     pod_leases.check()
     assert (is_alive(sandbox, "warehouse"), is_alive(sandbox), pod_leases.held[0].lease.expires_in > 0) == (15, 0, True)
     pod_leases.stop(PATIENCE)
@@ -100,20 +97,13 @@ def test_while_redis_is_away_a_lease_lasts_as_long_as_the_volume_says(sandbox, a
     assert sandbox.said()[0].endswith("; trying again until the lease ends")
 
 
-@pytest.mark.parametrize("app", ["has not started", "has started", "may start with the hand-over"])
-def test_an_ended_lease_is_acquired_again_only_if_no_app_has_relied_on_it(sandbox, app):
+@pytest.mark.parametrize("takes_offers", [False, True])
+def test_an_ended_lease_is_not_acquired_again(sandbox, takes_offers):
     sandbox.acquire(ttl="45s")
     token = sandbox.lease().token
     sandbox.advance(45)
-    if app == "has started":
-        sandbox.volume.write("", "started")
-    lease = restarted(sandbox, takes_offers="hand-over" in app).held[0].lease
-    if app == "has not started":
-        assert (sandbox.lease().holder, sandbox.lease().ttl_ms, sandbox.shown()) == ("load-1", 45_000, "held")
-        assert int(sandbox.shown("token")) == sandbox.volume.read_grants()[0].token == lease.token > token
-        assert lease.expires_in > 44
-    else:
-        assert (sandbox.holders(), lease.expires_in, lease.token) == ([], 0, token)
+    lease = restarted(sandbox, takes_offers=takes_offers).held[0].lease
+    assert (sandbox.holders(), lease.expires_in, lease.token) == ([], 0, token)
 
 
 def test_a_later_lease_of_the_same_holder_is_not_taken_over(sandbox):
@@ -125,36 +115,6 @@ def test_a_later_lease_of_the_same_holder_is_not_taken_over(sandbox):
     lose(pod_leases)
     pod_leases.check()
     pod_leases.stop(PATIENCE)
-    assert sandbox.holders() == ["load-1"]
-
-
-def test_a_keeper_that_may_not_queue_gives_everything_back_and_tries_again_later(sandbox):
-    sandbox.acquire(GPU, LOAD)
-    sandbox.k.semaphore("load").force_release("load-1")
-    rival = sandbox.k.semaphore("load").acquire(holder="rival")
-    with pytest.raises(WouldBlock) as raised:
-        restarted(sandbox)
-    assert raised.value.hint.startswith("the keeper tries again at its next start")
-    assert (sandbox.holders(GPU), sandbox.volume.has("started")) == ([], False)
-    rival.release()
-    assert len(restarted(sandbox).held) == 2
-    assert sandbox.holders(GPU) == sandbox.holders() == ["load-1"]
-
-
-def test_a_keeper_that_may_queue_waits_for_an_ended_lease(sandbox, monkeypatch):
-    sandbox.acquire()
-    sandbox.k.semaphore("load").force_release("load-1")
-    rival, pod_leases = sandbox.k.semaphore("load").acquire(holder="rival"), sandbox.pod_leases()
-    call = pod_leases.k.driver.call
-
-    def release_once_queued(step, *share):
-        answer = call(step, *share)
-        if sandbox.k.semaphore("load").status().waiting:
-            rival.release()
-        return answer
-
-    monkeypatch.setattr(pod_leases.k.driver, "call", release_once_queued)
-    pod_leases.adopt_all(queues=True)
     assert sandbox.holders() == ["load-1"]
 
 
@@ -435,7 +395,7 @@ def test_a_pod_that_was_deleted_by_force_keeps_its_leases_while_its_app_may_run(
 @pytest.mark.parametrize("on_lost,is_final", [("signal", True), ("delete-pod", False), ("continue", False)])
 def test_only_a_signal_makes_a_loss_final(sandbox, on_lost, is_final):
     pod_leases = sandbox.pod_leases()
-    keeper.KeeperOptions(on_lost, None, queues=True, takes_offers=True, release_after=()).assign(pod_leases, UID, None)
+    keeper.KeeperOptions(on_lost, None, takes_offers=True, release_after=()).assign(pod_leases, UID, None)
     assert (pod_leases.is_loss_final, pod_leases.takes_offers, pod_leases.host.namespace) == (is_final, True, "etl")
 
 
@@ -443,7 +403,7 @@ def test_only_a_signal_makes_a_loss_final(sandbox, on_lost, is_final):
 def run_keeper(sandbox, monkeypatch):
     """Run `keep` with an action for each of its pauses, after which it gets SIGTERM. The app exits when it is told."""
 
-    def run(*actions, queues=True, release_after=(), on_lost="continue"):
+    def run(*actions, release_after=(), on_lost="continue"):
         left = list(actions)
 
         def pause(timeout):
@@ -455,7 +415,7 @@ def run_keeper(sandbox, monkeypatch):
 
         monkeypatch.setattr(keeper, "SimpleQueue", lambda: SimpleNamespace(put=run.wakes.append, get=pause))
         monkeypatch.setattr(app_exit, "watch", lambda *watch: run.watches.append(watch))
-        keeper.keep(keeper.KeeperOptions(on_lost, None, queues=queues, takes_offers=False, release_after=release_after))
+        keeper.keep(keeper.KeeperOptions(on_lost, None, takes_offers=False, release_after=release_after))
 
     run.wakes, run.watches = [], []
     return run
@@ -512,15 +472,12 @@ def test_the_keeper_reacts_to_a_loss_as_its_pod_asks_and_is_not_ready_while_it_s
     assert seen == [("signal", UID, LOAD), (False, False)]
 
 
-@pytest.mark.parametrize("queues", [True, False])
-def test_a_restarted_keeper_is_not_ready_before_it_has_its_leases(sandbox, run_keeper, monkeypatch, queues):
+def test_a_restarted_keeper_is_not_ready_before_it_has_its_leases(sandbox, run_keeper, monkeypatch):
     seen = []
-    monkeypatch.setattr(
-        pod_leases_module.PodLeases, "adopt_all", lambda _, queues: seen.append((sandbox.volume.has("ready"), queues))
-    )
+    monkeypatch.setattr(pod_leases_module.PodLeases, "adopt_all", lambda _: seen.append(sandbox.volume.has("ready")))
     sandbox.volume.write("", "ready")
-    run_keeper(queues=queues)
-    assert seen == [(False, queues)]
+    run_keeper()
+    assert seen == [False]
 
 
 # ---- several leases, full volumes and silent servers

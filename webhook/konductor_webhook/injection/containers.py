@@ -79,11 +79,8 @@ _API_ACCESS: Final = ("kube-api-access-", "/var/run/secrets/kubernetes.io/servic
 
 _READY_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "ready", "--wait"]}}}
 """Holds back the app of a pod without an acquire until the API listens. A probe would wait for its next period."""
-_SIGNAL_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "--version", "await-handler"]}}}
-"""Holds back the kubelet's SIGTERM until the keeper handles it.
-
-The previous release's image, which a pod may name, has the command only with `--version` in front.
-"""
+_SIGNAL_HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "await-handler"]}}}
+"""Holds back the kubelet's SIGTERM until the keeper handles it."""
 
 REGISTRY: Final = "ghcr.io/konductor"
 """The registry of Konductor's images; `make generate` copies it from the chart's `image.registry`."""

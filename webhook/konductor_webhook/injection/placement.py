@@ -68,15 +68,7 @@ def completed(present: Json | None, ours: Json) -> Json:
         return ours
     essential = {key: _present_or_ours(present.get(key), ours[key]) for key in _ESSENTIAL_FIELDS if key in ours}
     merged = {key: _merged(named(present, key, by=by), ours[key], by) for key, by in _MERGED_LISTS.items()}
-    container = {**ours, **present, **essential, **merged}
-    if _has_ready_probe(container):  # a restored pod may have the probe, which would only delay its acquire
-        del container["startupProbe"]
-    return container
-
-
-def _has_ready_probe(container: Json) -> bool:
-    """Return whether a container has the startup probe of a sidecar that was placed after the acquire container."""
-    return _includes(container.get("startupProbe"), {"exec": {"command": [PROGRAM, "ready"]}})
+    return {**ours, **present, **essential, **merged}
 
 
 def _merged(present: list[Json], ours: list[Json], by: str) -> list[Json]:
