@@ -118,7 +118,7 @@ def encode_spec(spec: Spec) -> Record:
 def decode_spec(model: type[Spec], record: Mapping[str, Any]) -> Spec:
     """Return the spec in the hash of an object."""
     key_ttl = record.get("keyttl")
-    # The previous release changes only `keyttl`, so a default that differs from it is outdated.
+    # A definition in a format before 11 changes only `keyttl`, so a default that differs from it is outdated.
     is_written = key_ttl and key_ttl != record.get(DEFAULT_KEY_TTL)
     return decoder(model)(record if is_written else {**record, "keyttl": None}, keyed=bool(key_ttl))
 

@@ -1,5 +1,5 @@
-#!lua name=konductor_172eca3b2e
-local LIBRARY = 'konductor_172eca3b2e'
+#!lua name=konductor_9ba99fb767
+local LIBRARY = 'konductor_9ba99fb767'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1084,7 +1084,7 @@ local function let_expire(parent, key, used_until, ttl)
   local expiry = used_until + ttl
   local removal = text(math.max(expiry, NOW + math.min(ttl, MEMORY_TTL)))
   if call('PEXPIREAT', meta, removal) == 0 then
-    return -- the previous release has removed the key
+    return -- a call in a format before 11 has removed the key
   end
   for _, part in ipairs({':leases', ':events'}) do
     call('PEXPIREAT', meta .. part, removal, 'LT')
@@ -4728,7 +4728,6 @@ local entry_of, object_named, terms_of = lib[94], lib[103], lib[106]
 local enter_queue, is_placed, places_for, stands_in = lib[145], lib[146], lib[148], lib[150]
 local records = lib[2]
 local followers_of, leave_queue, read_request, wake_followers = lib[125], lib[129], lib[133], lib[136]
-local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
@@ -4871,7 +4870,7 @@ local function store_request(request, key)
   call('HSET', key, 'holder', request.holder, 'items', table.concat(item_texts, ' '),
     'priority', text(request.priority), 'seq', text(request.seq), 'since', text(request.since),
     'aged', text(request.aged), 'ttl', text(request.ttl), 'pod', '', 'uid', '', pod_field, request.pod,
-    uid_field, request.uid, 'node', request.node, 'format', FORMAT, unpack(optional_fields(request)))
+    uid_field, request.uid, 'node', request.node, unpack(optional_fields(request)))
 end
 local function answer_probe(key)
   local prober_id = call('HGET', key, 'probe')

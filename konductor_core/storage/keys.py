@@ -33,7 +33,6 @@ Namespaces:
         followed                  other requests of its holder wait with it, each as `member <request>` -> its member
         competitor hold           what competes under onConflict
         winner lostat             the winner, and the mutex at which the request has lost
-        format                    4; only the previous release reads it
         listener                  the ID of the client's shared connections that take its messages
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s

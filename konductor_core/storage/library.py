@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_172eca3b2e"
+NAME: Final = "konductor_9ba99fb767"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -21,8 +21,6 @@
 --@export await_creation, challenge, drop_outdated, follow, join_queues, keep_request, leader_of, leave_queues
 --@export conflict_fields, pass_place, use_reservation
 
--- The value of a request's field `format`. Only the previous release reads it, and cancels a wait for slots without it.
-local FORMAT = '4'
 local NO_NEXT_CHANGE = -1
 
 -- Removes a request from the queues of all its objects. Its hash stays.
@@ -199,7 +197,7 @@ local function store_request(request, key)
   call('HSET', key, 'holder', request.holder, 'items', table.concat(item_texts, ' '),
     'priority', text(request.priority), 'seq', text(request.seq), 'since', text(request.since),
     'aged', text(request.aged), 'ttl', text(request.ttl), 'pod', '', 'uid', '', pod_field, request.pod,
-    uid_field, request.uid, 'node', request.node, 'format', FORMAT, unpack(optional_fields(request)))
+    uid_field, request.uid, 'node', request.node, unpack(optional_fields(request)))
 end
 
 -- Shows another request that has probed this one, if there is any, that this one lives. `key` is this one's hash.

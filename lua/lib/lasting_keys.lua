@@ -3,8 +3,8 @@
 -- hash has no TTL. Its other Redis keys, such as its events, expire like those of any key.
 --
 -- A *key* is one independent copy of a keyed object, its *parent*: `mutex/table/orders` is a key of `mutex/table`.
--- A keyed spec always has `keyttl`. If no user wrote that value, `defaultkeyttl` repeats it. The previous release
--- changes only `keyttl`, so the two count as a default only while they are equal.
+-- A keyed spec always has `keyttl`. If no user wrote that value, `defaultkeyttl` repeats it. A definition in a
+-- format before 11 changes only `keyttl`, so the two count as a default only while they are equal.
 --
 -- A lasting key has '+inf' as its field `kept` and as its score in `<parent>:keys`, so that `key_lists.end_endless`
 -- ends it with its parent. The zset `<parent>:lasting` has the moment of its last use, or the end of its present use.
@@ -93,7 +93,7 @@ local function let_expire(parent, key, used_until, ttl)
   local expiry = used_until + ttl
   local removal = text(math.max(expiry, NOW + math.min(ttl, MEMORY_TTL)))
   if call('PEXPIREAT', meta, removal) == 0 then
-    return -- the previous release has removed the key
+    return -- a call in a format before 11 has removed the key
   end
   for _, part in ipairs({':leases', ':events'}) do
     call('PEXPIREAT', meta .. part, removal, 'LT')
@@ -108,7 +108,7 @@ local function let_all_expire(parent, ttl)
   local keys_and_uses = members(key_lists.lasting_key(parent), 0, MOST_KEYS, 'WITHSCORES')
   for i = 1, #keys_and_uses, 2 do
     local key = keys_and_uses[i]
-    -- The previous release records a use only in `<parent>:ends`.
+    -- A call in a format before 11 has recorded its use only in `<parent>:ends`.
     local used_until = math.max(score_of(keys_and_uses[i + 1]), end_of_use(parent, key) or 0)
     if used_until < math.huge then
       let_expire(parent, key, used_until, ttl)

@@ -1,8 +1,8 @@
 -- Loads and saves the number of permits of an object that has a pause or *slots*, which are permits with names.
 --
 -- The stored format has that number, and the slots, in one of three forms:
--- - The permits of such an object are *hidden*: its field `permits` is 0, and `limit` has the number. The previous
---   release looks for slots only if the hash has `limit`, and would otherwise grant a permit without a slot.
+-- - The permits of such an object are *hidden*: its field `permits` is 0, and `limit` has the number. The functions of
+--   this release and of the previous one look for slots only if the hash has `limit`: see DEPENDENT in lib/plain.
 -- - If `permits` is not 0 beside a `limit`, the object was last defined in a format before 4, which has neither pauses
 --   nor slots. Then `permits` counts, and the slots are gone. A pause stays.
 -- - With paused slots, the spec is also *narrowed*: `slots` and `limit` leave those out, and `allslots` and `alllimit`

@@ -235,7 +235,7 @@ local function conclude_existing(object)
   end
   -- A call that has changed or used a key keeps it alive; one that has only read it does not. That holds even while the
   -- parent is being restored or recreated, because the key's leases still count then.
-  -- A read also repairs a lasting key to which a call of the previous release has given a TTL.
+  -- A read also repairs a lasting key to which a call in a format before 11 has given a TTL.
   local needs_repair = object.parent and object.kept < math.huge and lasting_keys.includes(object)
   if object.parent and (object.changed or object.used or needs_repair) then
     local holders = in_use(object) - object.extra

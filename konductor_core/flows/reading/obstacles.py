@@ -115,8 +115,8 @@ def publish(namespace: str, obstacles: Sequence[Obstacle]) -> Flow[None]:
         if obstacle.denial
     ]
     obstacles = [obstacle for obstacle in obstacles if not obstacle.denial][:MOST]
-    # Denials and the webhook's refusals have their own keys. A row of `obstacles` has exactly four columns, and the
-    # previous release's koncli blames a quota for each workload there.
+    # Denials and the webhook's refusals have their own keys. A row of `obstacles` has exactly four columns, and its
+    # readers blame a quota for each workload there.
     obstacle_rows = [
         (obstacle.who, obstacle.text, obstacle.pending_arrivals, obstacle.others)
         for obstacle in obstacles

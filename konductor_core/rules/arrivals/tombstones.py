@@ -82,8 +82,7 @@ def data_of(deleted: Attempt | Job) -> dict[str, str]:
     """Return the `data` of the ConfigMap for a deleted pod or Job."""
     if isinstance(deleted, Job):
         templates = [_fields_of(template) for template in deleted.templates[:MAX_TEMPLATES]]
-        # The previous release's controller cannot read a Job without the field `stand_in`.
-        fields = asdict(replace(deleted, templates=())) | {"templates": templates, "stand_in": None}
+        fields = asdict(replace(deleted, templates=())) | {"templates": templates}
         return {"job": json.dumps(fields)}
     return {"pod": json.dumps(_fields_of(deleted))}
 
