@@ -153,17 +153,17 @@ class _Search:
         state, waiter = self._state, self._waiter
         is_own_latch = ref.kind in set(Kind) and Kind(ref.kind).opens and ref.namespace == state.namespace
         parent = state.read(ref.parent, "") if is_own_latch else None
-        ref = ref._replace(key=ref.key or waiter.run)
+        ref = ref.in_run(waiter.run)
         if not parent or not parent.spec.keyed or not ref.key or ref in self._seen_objects:
             return
         self._seen_objects.add(ref)
         if isinstance(parent, GateStatus):
             for named in references(parent.spec, ref.namespace):
-                self.add_behind(named._replace(key=named.key or ref.key))  # a gate passes its key to its conditions
+                self.add_behind(named.in_run(ref.key))  # a gate passes its key to its conditions
             return
 
         def opens(job: PipelineJob) -> bool:
-            targets = {target._replace(key=target.key or job.run) for target in job.arrives | job.adds}
+            targets = {target.in_run(job.run) for target in job.arrives | job.adds}
             return ref in targets and is_of_run(job.run, waiter.run, is_selected=False)
 
         def count(jobs: Sequence[PipelineJob]) -> int:

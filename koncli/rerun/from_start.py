@@ -188,8 +188,7 @@ class _Graph:
             return ref
         parent = self._state.read(ref.parent, "")  # the latch as a whole, without a key
         is_keyed = parent is not None and parent.spec.keyed
-        if is_keyed and not ref.key:
-            ref = ref._replace(key=run)
+        ref = ref.in_run(run, is_keyed=is_keyed)
         # Without a key, the name of a keyed latch stands for all its keys. It is left out, or all would be reset.
         means_all_keys = is_keyed and not ref.key
         if means_all_keys or ref in self._latches:

@@ -385,7 +385,7 @@ def _read_with_unused_keys(namespace: Namespace, refs: Collection[ObjectRef], ru
     statuses = _read_all(namespace, refs, run)
     for ref in sorted(set(refs) - statuses.keys()):
         parent = namespace.read(ref.parent, "")
-        key = ref.key or run
+        key = ref.in_run(run).key
         if parent and parent.spec.keyed and key:
             statuses[ref] = replace(parent, key=key, created_ms=parent.now_ms)  # as if it were first used now
     return statuses

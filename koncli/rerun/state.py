@@ -116,9 +116,8 @@ class ClusterState:
             with suppress(NotFound, InvalidInput, NotShared):
                 self._statuses[ref] = self._client.driver.run(_read_with_arrivals(ref))
         status = self._statuses[ref]
-        if status and status.spec.keyed and run and not ref.key:  # the run is the default key
-            return self.read(ref._replace(key=run), "")
-        return status
+        meant_ref = ref.in_run(run, is_keyed=bool(status and status.spec.keyed))
+        return status if meant_ref == ref else self.read(meant_ref, "")
 
     def history(self, status: Status) -> History:
         """Return the past of a closed object."""

@@ -90,7 +90,7 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     if job.ended_ms < history.epoch_ms:
         # `wait-for` does not create a key, so the Job may have given up before the key's first use. Times cannot show
         # that, because an earlier key of that name may have opened and expired.
-        key_of_run = wait._replace(key=wait.key or job.run)
+        key_of_run = wait.in_run(job.run)
         has_given_up = wait.id in job.unmet_conditions or key_of_run.id in job.unmet_conditions
         return has_given_up and job.ended_ms >= history.closed_ms
     if job.failure and job.failure.container:  # the Job is deleted, and the controller has noted what failed

@@ -28,7 +28,7 @@ from konductor_core.pods.plan import Plan, is_sidecar
 from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables, missing_values
 from konductor_core.values.durations import SECOND
-from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import KubeObject, KubePod
 
 if TYPE_CHECKING:
@@ -113,9 +113,7 @@ def _with_key(pipeline: Pipeline, step: PodStep) -> PodStep:
     objects = {}
     for ref, permits in step.objects.items():
         spec = pipeline.objects.get(ref.parent)
-        keyed_ref = ref
-        if spec is not None and spec.keyed and not ref.key and Kind(ref.kind).opens:
-            keyed_ref = ref._replace(key=step.run)
+        keyed_ref = ref.in_run(step.run, is_keyed=spec is not None and spec.keyed)
         if ref.parent in pipeline.objects:
             pipeline.objects.setdefault(keyed_ref, spec and spec.of_key(keyed_ref.key))
         if ref.parent in pipeline.documents:

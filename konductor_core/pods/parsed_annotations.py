@@ -334,7 +334,7 @@ def _hold_until(values: AnnotationValues) -> str:
     if len(words) > 1 or not slash or kind != Kind.BARRIER.key:
         raise InvalidInput(f"annotation {annotation} {quoted(values[annotation])} is unknown: use job or barrier/NAME")
     name, key = split_key(target, f"annotation {annotation}: name")
-    barrier = Target(Kind.BARRIER, name, key=key or values.run(Annotation.RUN))
+    barrier = ObjectRef(Kind.BARRIER, "", name, key).in_run(values.run(Annotation.RUN))
     return check_holder(barrier.id, f"annotation {annotation} with its key or run")
 
 
@@ -424,11 +424,8 @@ def _refuse_containers(values: AnnotationValues, parsed: ParsedAnnotations) -> N
 
 def _refuse_deadlock(parsed: ParsedAnnotations) -> None:
     """Raise `InvalidInput` if the pod waits for an object that cannot open before the pod has ended."""
-    awaited = {(wait.kind, wait.name, wait.key or parsed.run) for wait in parsed.waits}
-    conflict = next(
-        (arrival for arrival in parsed.arrives if (arrival.kind, arrival.name, arrival.key or parsed.run) in awaited),
-        None,
-    )
+    awaited = {wait.ref("").in_run(parsed.run) for wait in parsed.waits}
+    conflict = next((arrival for arrival in parsed.arrives if arrival.ref("").in_run(parsed.run) in awaited), None)
     if conflict is None:
         return
     what = f"annotation {ARRIVES[conflict.kind]} {quoted(conflict.name)} names what {WAITS[conflict.kind]} waits for"

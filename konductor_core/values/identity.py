@@ -45,7 +45,7 @@ class Kind(StrEnum):
 
     @property
     def opens(self) -> bool:
-        """True for kinds that open, false for those that grant permits. A run is the default key of what opens."""
+        """True for kinds that open, false for those that grant permits."""
         # To *open* is to let all waiters continue at once, as a barrier, wait group, gate or Once does.
         return self in _OPENING
 
@@ -62,6 +62,7 @@ class Kind(StrEnum):
 _SHORT: Final = dict(zip(Kind, ("bar", "sem", "kl", "mtx", "rwm", "once", "wg", "gate"), strict=True))
 _KINDS: Final = {word: kind for kind in Kind for word in (kind.key, kind.plural, kind.short)}
 _OPENING: Final = frozenset({Kind.BARRIER, Kind.ONCE, Kind.WAITGROUP, Kind.GATE})
+_GRANTING: Final = frozenset(Kind) - _OPENING
 
 
 class ObjectRef(NamedTuple):
@@ -94,6 +95,16 @@ class ObjectRef(NamedTuple):
     def parent(self) -> Self:
         """The object itself, without a key."""
         return self._replace(key="") if self.key else self
+
+    def in_run(self, run: str, *, is_keyed: bool = True) -> Self:
+        """Return the object that a pod means by this reference, given the pod's run, such as tonight's date.
+
+        The run is the default key of a keyed barrier, wait group, gate or Once, and never that of a lock. If it is
+        unknown whether the object is keyed, leave out `is_keyed`: the result is then the key that the pod would use.
+        """
+        if self.key or not is_keyed or self.kind in _GRANTING:
+            return self
+        return self._replace(key=run)
 
     def to_dict(self) -> dict[str, str]:
         """Return the first fields of each JSON document about an object: kind, name, key if it has one, namespace."""

@@ -14,7 +14,6 @@ from koncli.ui.views.job_boxes import selections
 from koncli.ui.views.job_results import SUPERSEDED
 from konductor_core.explain.live.failed_jobs import awaited_job
 from konductor_core.flows.reading.namespace_snapshots import named_object
-from konductor_core.values.identity import Kind
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
@@ -55,9 +54,9 @@ def recorded_uses(state: State, job_of: Callable[[str], str], run: str | None = 
 def _with_default_key(state: State, name: str, run: str) -> str:
     """Return `barrier/loaded/monday` for a keyed `barrier/loaded` in the run `monday`, even if that key is unused."""
     ref = named_object(name, state.namespace)
-    if ref is None or ref.key or not Kind(ref.kind).opens:
+    if ref is None or ref.in_run(run) == ref:
         return name
-    meant_ref = state.graph.defined(ref._replace(key=run))
+    meant_ref = state.graph.defined(ref.in_run(run))
     return meant_ref.id if meant_ref else name
 
 

@@ -111,11 +111,8 @@ def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
 
 
 def resolve(ref: ObjectRef, run: str) -> Flow[ObjectRef]:
-    """Return the object that a pod means by `ref`, given the pod's *run*, such as tonight's date.
-
-    The run is the default key of a keyed barrier, wait group, gate or Once: the kinds that *open*.
-    """
-    if ref.key or not run or not Kind(ref.kind).opens:
+    """Return what `ObjectRef.in_run` does, after asking Redis whether the object is keyed."""
+    if ref.in_run(run) == ref:
         return ref
     keys = yield from find(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, run=run))
     return ref if keys is None else ref._replace(key=keys.key)

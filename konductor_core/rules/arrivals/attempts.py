@@ -285,7 +285,7 @@ class Attempt:
             waits = self.awaited if is_own else self.called_waits
 
         refs = [ObjectRef.parse(wait, self.namespace) for wait in waits]
-        wait_ids = [ref._replace(key=ref.key or self.run).id for ref in refs]
+        wait_ids = [ref.in_run(self.run).id for ref in refs]
         return [*wait_ids, *conditions]
 
     def chosen_id(self, target: ArrivalTarget) -> str:
@@ -400,7 +400,7 @@ def _gated_for(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
         if ref.kind == "Job" and not isinstance(condition, JobSelector):
             awaited.append(ref.id)
         elif condition.wanted in {"Open", "Done"} or (ref.kind == "Job" and condition.wanted == "Complete"):
-            awaited.append(ref._replace(key=ref.key or requested.run).id)
+            awaited.append(ref.in_run(requested.run).id)
     return tuple(awaited)
 
 

@@ -54,7 +54,7 @@ def barrier_uses(pod: Attempt) -> list[BarrierUse]:
             uses[hold_end.ref] = BarrierUse(hold_end.ref, is_hold=True)
     for target in pod.targets:
         named_ref = pod.object_of(target)
-        ref = named_ref._replace(key=named_ref.key or pod.run)
+        ref = named_ref.in_run(pod.run)
         uses[ref] = BarrierUse(ref, pod.chosen_id(target), is_gang=target.on == "gang")
     return [use for use in uses.values() if use.ref.kind == Kind.BARRIER]
 

@@ -424,7 +424,7 @@ def _latches(requested: ParsedAnnotations, pod: KubePod) -> tuple[str, ...]:
     """Return the barriers and their like that a pod's annotations or commands wait for, with its run as default key."""
     refs = [wait.ref(pod.namespace) for wait in requested.waits]
     refs += [step.ref for step in called(pod.spec, pod.namespace) if step.verb == "wait"]
-    return tuple(ref._replace(key=ref.key or requested.run).id for ref in refs)
+    return tuple(ref.in_run(requested.run).id for ref in refs)
 
 
 def _lingering(pod: KubePod, requested: ParsedAnnotations) -> tuple[str, ...]:
@@ -491,7 +491,7 @@ def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
     if attempt is None:
         return origin
     latches = [attempt.object_of(target) for target in attempt.targets]
-    arrives_at = tuple(latch._replace(key=latch.key or attempt.run).id for latch in latches)
+    arrives_at = tuple(latch.in_run(attempt.run).id for latch in latches)
     return origin._replace(arrivals=_chosen_arrivals(attempt), arrives_at=arrives_at)
 
 
@@ -518,6 +518,6 @@ def _chosen_arrivals(attempt: Attempt) -> tuple[str, ...]:
         if arrival_id := attempt.chosen_id(target):
             ref = attempt.object_of(target)
             # A keyed barrier has a copy for each run. The pod does not say whether this one is keyed, so list both.
-            ref_in_run = ref._replace(key=ref.key or attempt.run)
+            ref_in_run = ref.in_run(attempt.run)
             arrivals |= {arrival_at(ref.id, arrival_id), arrival_at(ref_in_run.id, arrival_id)}
     return tuple(sorted(arrivals))

@@ -302,3 +302,11 @@ def test_a_bad_key_is_refused_with_its_remedy(target: str, message: str) -> None
     with pytest.raises(InvalidInput) as refusal:
         split_key(target)
     assert refusal.value.message.startswith(message)
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_the_run_is_the_default_key_only_of_a_keyed_object_that_opens(kind):
+    ref = ObjectRef(kind, "etl", "x")
+    assert ref.in_run("monday").key == ("monday" if kind in {"Barrier", "WaitGroup", "Gate", "Once"} else "")
+    assert ref.in_run("monday", is_keyed=False) == ref.in_run("") == ref
+    assert ref._replace(key="eu").in_run("monday").key == "eu"

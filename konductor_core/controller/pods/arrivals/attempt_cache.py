@@ -53,7 +53,7 @@ def places_of(pod: Attempt) -> Iterator[tuple[ObjectRef, ArrivalTarget]]:
     """Yield each place at which a pod arrives, with the pod's target. The pod's run stands for a missing key."""
     for target in pod.targets:
         ref = pod.object_of(target)
-        yield ref._replace(key=ref.key or pod.run), target
+        yield ref.in_run(pod.run), target
 
 
 class AttemptCache:

@@ -46,7 +46,7 @@ def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
     # `hold-until` may name a barrier too.
     if end := HoldEnd.of(requested.hold_until, namespace):
         refs.append(end.ref)
-    keys = {ref._replace(key=ref.key or requested.run) for ref in refs if ref.kind in OPENING}
+    keys = {ref.in_run(requested.run) for ref in refs if ref.kind in OPENING}
     return {ref for ref in keys if ref.key}
 
 

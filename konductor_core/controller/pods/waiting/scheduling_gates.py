@@ -237,8 +237,7 @@ class SchedulingGateController:
                 target = wait.ref(pod_ref.namespace)
                 if target.parent != parent:
                     continue
-                key = target.key or pod.first_seen.requested.run
-                if key not in unchanged_keys:
+                if target.in_run(pod.first_seen.requested.run).key not in unchanged_keys:
                     self._queue.add(pod_ref)
 
     def _pod_changed(self, ref: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
