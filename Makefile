@@ -19,14 +19,13 @@ LIFECYCLE_SEEDS ?= $(shell now=$$(date +%s); echo $$now-$$((now + 3000)))
 MUTANTS ?= *
 MUTANTS_SAMPLE ?= 400
 MUTANTS_SEED := $(shell date +%s)
-.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter test-histories test-lifecycles test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page bench-sizes pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-airflow-oldest test-hiredis test-jitter test-histories test-lifecycles test-sweep faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page bench-sizes pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
 # What `make test PYTEST_ARGS='-k barrier'` adds to pytest's command line.
 PYTEST_ARGS ?=
 PYTEST = $(BIN)/python -m pytest -n auto --dist worksteal
-OLDEST_REDIS = $(shell sed -n 's/^dependencies = .*"redis>=\([0-9.]*\).*/\1/p' pyproject.toml)
 # What `make bench BENCH_ARGS='--quick --only handover'` adds to the benchmarks' command line.
 BENCH_ARGS ?=
 BENCH := .venv-bench
@@ -135,10 +134,6 @@ faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUC
 	  echo "fault suite, run $$run of $(RUNS)"; \
 	  $(PYTEST) tests/faults $(PYTEST_ARGS) || exit 1; \
 	done
-
-test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-py that Konductor allows
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
-	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
 
 test-hiredis: $(VENV)/.all ## run the tests of connections with hiredis, which redis-py uses if it is installed
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis

@@ -25,15 +25,11 @@ if TYPE_CHECKING:
     from koncli.app import App
     from konductor_core.values.identity import Kind
 
-    ParamType = click.ParamType[Any]
-else:
-    ParamType = click.ParamType  # generic since click 8.3 only
-
 
 _WHOLE_NUMBER = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
 
 
-class Checked(ParamType):
+class Checked(click.ParamType[Any]):
     """A click type that checks and converts a parameter's text with a function `check(value, what)`."""
 
     def __init__(self, name: str, check: Callable[[str, str], Any]) -> None:

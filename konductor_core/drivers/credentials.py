@@ -76,8 +76,7 @@ class _Provided:
     async def read_async(self) -> tuple[str, ...]:
         """Return what the provider returns. A provider without an async method runs in a thread."""
         method = getattr(type(self._provider), "get_credentials_async", None)
-        blocking_default = getattr(credentials.CredentialProvider, "get_credentials_async", None)
-        if method in {None, blocking_default}:
+        if method in {None, credentials.CredentialProvider.get_credentials_async}:
             return await asyncio.to_thread(self.read)
         try:
             auth_arguments: tuple[str, ...] = await method(self._provider)

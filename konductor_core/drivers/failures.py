@@ -87,7 +87,7 @@ def no_answer() -> RedisError:
 
 
 def normalized(error: Exception, server: tuple[str, int] | str | None, *, is_new: bool = False) -> RedisError:
-    """Return a connection's error in the same form for all versions of redis-py, with `server` as an attribute.
+    """Return a connection's error in the same form for threads and asyncio, with `server` as an attribute.
 
     `is_new` says that the connection has sent no command yet. Raises a signal handler's exception that looks like an
     error of a connection, or that redis-py has turned into one.

@@ -56,8 +56,7 @@ FIXED: Final[dict[str, Any]] = {
     "retry": None,
     "retry_on_timeout": False,
     "retry_on_error": (),
-    # Tenants may not send CLIENT SETINFO.
-    **({"driver_info": None} if hasattr(redis, "DriverInfo") else {"lib_name": None, "lib_version": None}),
+    "driver_info": None,  # tenants may not send CLIENT SETINFO
 }
 """Arguments of all connections. The drivers read replies of RESP 2 as text, and retry by request ID."""
 

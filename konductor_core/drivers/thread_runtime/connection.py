@@ -96,7 +96,7 @@ class Connection(Pooled):
             if context:
                 self._redis._wrap_socket_with_ssl = partial(context.wrap_socket, server_hostname=target[0])  # noqa: SLF001
             else:
-                relax_for_threads(self._redis, has_plain_handshake=options.tls is not None)
+                relax_for_threads(self._redis)
         else:
             self._redis = _TcpConnection(context, options.tls_name, options.route, **arguments)
         try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import ssl
 import tempfile
 from contextlib import ExitStack
@@ -108,8 +107,6 @@ def test_the_chain_and_the_host_name_are_still_verified(new_site, site, package)
 
 @in_both_packages
 def test_a_client_that_asks_for_the_strict_flag_gets_it(site, package):
-    if "ssl_include_verify_flags" not in inspect.signature(package.Redis).parameters:
-        pytest.skip("this redis-py has no verify flags")
     _, port = site.start()
     with pytest.raises(Unavailable, match="not trusted"):
         objects(package, client(package, port, site.ca, ssl_include_verify_flags=[ssl.VERIFY_X509_STRICT]))
