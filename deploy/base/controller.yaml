@@ -26,7 +26,7 @@ kind: Deployment
 metadata:
   annotations:
     # While an installation has a lower number, `koncli doctor` lists what the new defaults affect.
-    chart.konductor.io/defaults: "2"
+    chart.konductor.io/defaults: "3"
   name: konductor-controller
   namespace: konductor-system
   labels:

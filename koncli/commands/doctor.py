@@ -96,8 +96,8 @@ def doctor(app: App, *, lists_always: bool) -> None:
     In a cluster, doctor also warns of the CronJobs that can start on the work of an earlier run, because their selector
     or their Barrier is the same in every run (cronjobs).
 
-    If the installation is of an earlier release, doctor lists the workloads, resources and settings of all namespaces
-    that the new defaults of this release affect (upgrade). It cannot see the code of your programs.
+    If the installation is of an earlier release, doctor lists the workloads of all namespaces that the new defaults of
+    this release affect (upgrade). It cannot see the code of your programs.
 
     Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
     The checks write only a key of their own, and remove it.
@@ -109,8 +109,7 @@ def doctor(app: App, *, lists_always: bool) -> None:
     """
     findings, reached, deployments = _examine_all(app)
     report = _examine_upgrade(app, findings, deployments, lists_always=lists_always)
-    if report is None:  # the report has these CronJobs too
-        _examine_cron_jobs(app, findings)
+    _examine_cron_jobs(app, findings)
     verdict, summary = _conclusion(findings)
     app.out.show(
         lambda: _document(findings, verdict, report),
@@ -125,14 +124,17 @@ def _conclusion(findings: dict[str, Finding]) -> tuple[Verdict, str]:
     """Return the overall verdict and its sentence."""
     others = {name: finding for name, finding in findings.items() if name not in {"upgrade", "cronjobs"}}
     verdict, summary = _health(others)
-    if "cronjobs" in findings and verdict != "fail":
-        return "warn", f"{summary}; some CronJobs can start early"
-    upgrade = findings.get("upgrade")
-    if upgrade is None or verdict == "fail":
+    if verdict == "fail":
         return verdict, summary
-    if findings["functions"] is BEFORE_UPGRADE["functions"]:
-        return verdict, f"the installation is of an earlier release; {upgrade.message}"
-    return worst([Finding(verdict, summary), upgrade]), f"{summary}; {upgrade.message}"
+    if upgrade := findings.get("upgrade"):
+        if findings["functions"] is BEFORE_UPGRADE["functions"]:
+            summary = "the installation is of an earlier release"
+        else:
+            verdict = worst([Finding(verdict, summary), upgrade])
+        summary += f"; {upgrade.message}"
+    if "cronjobs" in findings:
+        return "warn", f"{summary}; some CronJobs can start early"
+    return verdict, summary
 
 
 def _health(findings: dict[str, Finding]) -> tuple[Verdict, str]:
@@ -205,9 +207,6 @@ def _examine_upgrade(
         return None
     if is_earlier:
         findings |= {name: finding for name, finding in BEFORE_UPGRADE.items() if findings[name].lacks_functions}
-        # Without INFO, the only warning about replicas is that of the missing right to send ROLE.
-        if findings["memory"].verdict == "unknown" and findings["replicas"].verdict == "warn":
-            findings["replicas"] = hidden("this user may ask for neither INFO nor ROLE", "the upgrade allows it ROLE")
     system_namespace = deployments[0].namespace if deployments else cluster.system_namespace
     report = UpgradeReport.of(read_inventory(cluster, system_namespace, app.settings.namespace))
     findings["upgrade"] = report.finding
@@ -219,7 +218,7 @@ def _examine_cron_jobs(app: App, findings: dict[str, Finding]) -> None:
     if app.cluster is None or not app.cluster.has_redis:
         return
 
-    from koncli.doctor.upgrade.cron_jobs import cron_jobs
+    from koncli.doctor.cron_jobs import cron_jobs
 
     if finding := cron_jobs(app.cluster, app.settings.namespace):
         findings["cronjobs"] = finding

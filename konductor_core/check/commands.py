@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Verb
 
-__all__ = ["PROGRAM", "locks_without_ttl", "steps_of", "unseen"]
+__all__ = ["PROGRAM", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "busybox"})
@@ -78,17 +78,6 @@ def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = T
     """Yield the steps of one command line."""
     for call, is_in_script in _calls(words):
         yield from _steps_of_call(call, namespace, is_unconditional=is_unconditional and not is_in_script)
-
-
-def locks_without_ttl(words: Sequence[str]) -> Iterator[str]:
-    """Yield each call in a command line that exits while it has a lock, and gives that lock no `--ttl`."""
-    for call, _ in _calls(words):
-        arguments = _Arguments(call)
-        plain = arguments.plain
-        yield from locks_without_ttl(arguments.command)
-        has_locking_verb = len(plain) > 2 and plain[0] != "exec" and plain[1] in {*_ACQUIRING_VERBS, "begin"}
-        if (has_locking_verb or plain[:1] == ["acquire"]) and arguments.get("--ttl") is None:
-            yield " ".join([PROGRAM, *plain])
 
 
 def _calls(words: Sequence[str]) -> Iterator[tuple[Sequence[str], bool]]:

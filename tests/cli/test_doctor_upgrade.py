@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from koncli.doctor.cron_jobs import early_cron_jobs
 from koncli.doctor.upgrade.inventory import Inventory
 from koncli.doctor.upgrade.report import UpgradeReport
 from konductor_core.storage import acl
@@ -25,8 +26,6 @@ Json = dict[str, Any]
 SYSTEM = "konductor-system"
 FORBIDDEN = "Error from server (Forbidden): not for this user"
 CRON_JOBS_AND_BARRIERS = "cronjobs.batch,barriers.konductor.io"
-LOCKS = {"locks-until-stopped", "on-lost"}
-MIGRATE = [{"name": "migrate", "image": "app"}]
 NAMESPACES = {
     "etl": {},
     "seed": {"konductor.io/enabled": "true"},
@@ -38,11 +37,11 @@ NAMESPACES = {
 }
 
 
-def template(script: str = "koncli status", init: list[Json] | None = None, **annotations: str) -> Json:
+def template(script: str = "koncli status", **annotations: str) -> Json:
     """Return a pod template with annotations such as `acquire_mutex="m"`."""
     ours = {f"konductor.io/{name.replace('_', '-')}": value for name, value in annotations.items()}
     container = {"name": "main", "image": "app", "command": ["sh", "-c", script]}
-    spec = {"restartPolicy": "Never", "containers": [container], "initContainers": init or []}
+    spec = {"restartPolicy": "Never", "containers": [container]}
     return {"metadata": {"annotations": ours, "labels": {}}, "spec": spec}
 
 
@@ -61,11 +60,9 @@ def workload(name: str, pods: Json, namespace: str = "etl", owner: str = "") -> 
 
 
 def admitted(name: str, pods: Json, owner: str = "", phase: str = "Running", **labels: str) -> Json:
-    """Return a pod as the previous release's webhook has left it: all containers connected, and no default written."""
+    """Return a pod as the webhook has left it."""
     pod = body(f"Pod/{name}", pods["spec"], owner=owner, labels=labels, annotations=pods["metadata"]["annotations"])
-    injected = dict(inject(pod, Defaults(image="slim", connect="all")).pod)
-    injected["metadata"] = {**injected["metadata"], "annotations": pods["metadata"]["annotations"]}
-    return {**injected, "status": {"phase": phase}}
+    return {**inject(pod, Defaults(image="slim")).pod, "status": {"phase": phase}}
 
 
 def namespaces() -> list[Json]:
@@ -79,7 +76,8 @@ def installed(name: str, **variables: str) -> Json:
     """Return a Deployment as the previous release's chart makes it."""
     env = [{"name": f"KONDUCTOR_{variable}", "value": value} for variable, value in variables.items()]
     spec = {"replicas": 1, "template": {"spec": {"containers": [{"name": name, "env": env}]}}}
-    deployment = body(f"Deployment/konductor-{name}", spec, SYSTEM, labels={"app.kubernetes.io/version": "0.8.0"})
+    deployment = body(f"Deployment/konductor-{name}", spec, SYSTEM, labels={"app.kubernetes.io/version": "0.9.0"})
+    deployment["metadata"]["annotations"] = {"chart.konductor.io/defaults": "2"}
     return {**deployment, "status": {"readyReplicas": 1}}
 
 
@@ -87,8 +85,7 @@ def listed(*bodies: Json) -> dict[str, dict[str, str]]:
     """Return the changes with their details for each object that the report names."""
     inventory = Inventory(SYSTEM, {each["metadata"]["name"]: each["metadata"] for each in namespaces()})
     for each in bodies:
-        is_resource = each["kind"] in {"Semaphore", "Mutex", "Once", "Gate", "Barrier"}
-        kept = inventory.pods if each["kind"] == "Pod" else inventory.resources if is_resource else inventory.workloads
+        kept = inventory.pods if each["kind"] == "Pod" else inventory.workloads
         kept.append(each)
     changes: dict[str, dict[str, str]] = {}
     for change in UpgradeReport.of(inventory).document()["changes"]:
@@ -99,69 +96,29 @@ def listed(*bodies: Json) -> dict[str, dict[str, str]]:
 
 
 @pytest.mark.parametrize(
-    "pods, expected",
+    "pods, is_listed",
     [
-        (template("./run.sh"), set()),
-        (template("./run.sh", wait_for="job/a"), set()),
-        (template("./run.sh", wait_barrier="b"), {"connect"}),
-        (template("./run.sh", wait_barrier="b", connect="main"), set()),
-        (template("./run.sh", acquire_mutex="m", inject="False"), set()),
-        (template(acquire_mutex="m"), LOCKS),
-        (template(acquire_mutex="m", on_lost="continue"), {"locks-until-stopped"}),
-        (template(acquire_mutex="m", on_lost="delete-pod", ttl="30s"), {"takeover-by-expiry", "backoff-limit"}),
-        (template(acquire_mutex="newest/$(label:app)", on_lost="continue", sidecar="false"), {"backoff-limit"}),
-        (template(init=MIGRATE, acquire_mutex="m", connect="*"), {*LOCKS, "init-containers"}),
-        (
-            template(init=MIGRATE, acquire_lease="l", connect="*", acquire_for="main"),
-            {"locks-until-stopped", "backoff-limit"},
-        ),
-        (template(init=MIGRATE, acquire_semaphore="s", connect="*"), {*LOCKS, "acquire-for"}),
-        (template(init=MIGRATE, acquire_semaphore="rate", connect="*"), set()),
-        (template(wait_barrier="b", image="mirror/slim:0.7.0"), {"own-image"}),
-        (template(aquire_mutex="m"), {"invalid"}),
-        (template("koncli mutex lock m && work"), {"script-locks"}),
-        (template("koncli acquire mutex/m; work"), {"script-locks"}),
-        (template("koncli exec --mutex m -- koncli once begin o"), {"script-locks"}),
-        (template("koncli mutex lock m --ttl 1m; koncli exec --mutex m -- lock a b; koncli mutex unlock m"), set()),
+        (template(), False),
+        (template(acquire_mutex="m"), False),
+        (template(api="false"), False),
+        (template(api="true"), True),
+        (template(api="True", acquire_mutex="m"), True),
+        (template(api="true", inject="False"), False),
     ],
 )
-@pytest.mark.parametrize("kind", ["Job", "CronJob"])
-def test_a_workload_is_listed_under_each_default_that_it_relies_on(kind, pods, expected):
-    rate_limit = body("Semaphore/rate", {"permits": 1, "window": "1m"})
-    newest = body("Mutex/newest", {"keyed": True, "keyTTL": "2h", "onConflict": "Replace"})
-    changes = listed(workload(f"{kind}/w", pods), rate_limit, newest)
-    assert set(changes.pop(f"{kind.lower()}/w", ())) == expected
-    assert changes == {}
+@pytest.mark.parametrize("kind", ["Job", "CronJob", "StatefulSet"])
+def test_a_workload_is_listed_if_it_has_the_local_api(kind, pods, is_listed):
+    assert listed(workload(f"{kind}/w", pods)) == ({f"{kind.lower()}/w": {"api-locks": ""}} if is_listed else {})
 
 
-@pytest.mark.parametrize(
-    "namespace, expected",
-    [
-        ("etl", {"connect": "no connection for main"}),
-        ("seed", None),
-        ("off", None),
-        ("aks-off", None),
-        *((name, {"ignored-namespace": "konductor.io/wait-barrier"}) for name in ("kube-system", "aks", SYSTEM)),
-    ],
-)
-def test_the_namespace_decides_what_changes(namespace, expected):
-    web = workload("Deployment/web", template("./run.sh", wait_barrier="b"), namespace)
-    assert listed(web).get("deployment/web") == expected
-
-
-def test_a_written_detected_has_withheld_the_connection_already():
-    waits = workload("Job/waits", template("./run.sh", wait_barrier="b"))
-    names_run = workload("Job/names-run", template("./run.sh", run="monday"))
-    assert list(listed(waits, names_run, installed("webhook", CONNECT="detected"))) == ["job/names-run"]
-
-
-def test_after_the_upgrade_the_containers_without_a_connection_are_still_listed():
-    waits = workload("Job/waits", template("./run.sh", wait_barrier="b"))
-    assert "connect" in listed(waits, installed("webhook", CONNECT="auto"))["job/waits"]
+@pytest.mark.parametrize("namespace", [*NAMESPACES, "unlisted"])
+def test_nothing_changes_in_a_namespace_that_the_webhook_ignores(namespace):
+    web = workload("Deployment/web", template(api="true"), namespace)
+    assert bool(listed(web)) == (namespace in {"etl", "seed", "unlisted"})
 
 
 def test_pods_and_jobs_are_listed_once_under_the_object_that_a_user_would_change():
-    old, corrected = template("./run.sh", wait_barrier="b"), template("./run.sh", wait_barrier="b", connect="main")
+    old, corrected = template(api="true"), template(acquire_mutex="m")
     of_revision = {"pod-template-hash": "5d"}
     changes = listed(
         workload("CronJob/corrected", corrected),
@@ -175,34 +132,7 @@ def test_pods_and_jobs_are_listed_once_under_the_object_that_a_user_would_change
         admitted("bare", old),
     )
     names = ("deployment/annotated-by-a-webhook", "workflow/of-an-operator", "pod/bare")
-    assert changes == {name: {"connect": "no connection for main"} for name in names}
-
-
-def test_a_finished_task_of_airflows_executor_is_listed_only_if_it_arrives():
-    arrives = admitted("arrives", template(arrive_barrier="b"), phase="Succeeded")
-    waits = admitted("waits", template(wait_barrier="b"))
-    for pod in (arrives, waits):
-        pod["metadata"]["labels"]["kubernetes_executor"] = "True"
-    changes = listed(arrives, waits)
-    assert list(changes) == ["pod/arrives"]
-    assert "KubernetesPodOperator" in changes["pod/arrives"]["exit-code"]
-
-
-def test_keyed_resources_are_listed_unless_their_key_ttl_was_chosen():
-    mirror = {"konductor.io/mirror": "true"}
-    assert listed(
-        body("Once/unwritten", {"keyed": True}),
-        body("Once/chosen", {"keyed": True, "keyTTL": "720h"}),
-        body("Once/of-koncli", {"keyed": True, "keyTTL": "168h"}, labels=mirror),
-        body("Once/unkeyed", {}),
-        body("Mutex/copied", {"keyed": True, "keyTTL": "1h", "onConflict": "KeepNewest"}),
-        body("Mutex/queue", {"keyed": True}),
-        body("Mutex/invalid", {"keyed": True, "onConflict": "Replace", "keyTTL": "soon"}),
-    ) == {
-        "once/unwritten": {"keys-stay": ""},
-        "once/of-koncli": {"keys-still-expire": "made by koncli or the library"},
-        "mutex/copied": {"keys-still-expire": ""},
-    }
+    assert changes == {name: {"api-locks": ""} for name in names}
 
 
 def nightly(**barrier: Any) -> list[Json]:
@@ -215,49 +145,24 @@ def nightly(**barrier: Any) -> list[Json]:
     ]
 
 
+def early(*bodies: Json) -> dict[str, str]:
+    return {entry.ref.id: entry.wait for entry in early_cron_jobs(bodies)}
+
+
 def test_a_cron_job_is_listed_if_it_waits_for_others_at_a_barrier_without_keys():
     detail = "waits at barrier/b for cronjob/extract, cronjob/fetch"
-    assert listed(*nightly()) == {"cronjob/report": {"cronjob-barrier": detail}}
-    assert listed(*nightly(keyed=True)) == {}
+    assert early(*nightly()) == {"cronjob/report": detail}
+    assert early(*nightly(keyed=True)) == {}
 
 
 def test_only_a_cron_job_without_a_run_is_listed_for_a_constant_selector():
     selecting = template(wait_for="job[stage=extract]")
-    assert listed(
+    assert early(
         workload("CronJob/report", selecting),
         workload("Job/report-1", selecting, owner="CronJob/report"),
         workload("Job/once", selecting),
-        workload("CronJob/opted-out", selecting, "off"),
         workload("CronJob/right", template(wait_for="job[stage=extract]", run="$(scheduled:%Y-%m-%d)")),
-    ) == {"cronjob/report": {"cronjob-selector": "waits for job[stage=extract]"}}
-
-
-def test_gates_are_listed_only_in_a_cycle():
-    targets = {"a": "b", "b": "a", "c": "a"}
-    gates = [body(f"Gate/{name}", {"conditions": [{"type": "Gate", "name": to}]}) for name, to in targets.items()]
-    assert {name: list(changes) for name, changes in listed(*gates).items()} == {
-        "gate/a": ["gate-cycle"],
-        "gate/b": ["gate-cycle"],
-    }
-
-
-@pytest.mark.parametrize(
-    "variables, expected",
-    [
-        ({"REDIS_URL": "rediss://konductor-redis.konductor-system.svc", "MIN_REPLICAS": "0"}, set()),
-        ({"REDIS_URL": "rediss://konductor-redis.konductor-system.svc", "SCRIPT_RIGHTS": "none"}, {"script-rights"}),
-        ({"MIN_REPLICAS": "0", "SCRIPT_RIGHTS": "keep"}, {"min-replicas", "eviction"}),
-        ({"MIN_REPLICAS": "1"}, {"eviction"}),
-    ],
-)
-def test_the_controllers_settings_are_listed(variables, expected):
-    assert set(listed(installed("controller", **variables)).get("deployment/konductor-controller", ())) == expected
-
-
-@pytest.mark.parametrize("replicas, claims, is_listed", [(1, [{}], True), (1, [], False), (3, [{}], False)])
-def test_only_a_single_redis_with_a_volume_changes_its_appendfsync(replicas, claims, is_listed):
-    redis = body("StatefulSet/konductor-redis", {"replicas": replicas, "volumeClaimTemplates": claims}, SYSTEM)
-    assert listed(redis) == ({"statefulset/konductor-redis": {"appendfsync": ""}} if is_listed else {})
+    ) == {"cronjob/report": "waits for job[stage=extract]"}
 
 
 @pytest.fixture
@@ -271,16 +176,15 @@ def cli(kubectl, fresh_server, tmp_path) -> Iterator[Cli]:
     redis = fresh_server(tcp=True)
     with redis.client() as admin:
         admin.execute_command("FUNCTION", "FLUSH")
-        admin.execute_command("ACL", "SETUSER", "etl", "on", ">pw", *acl.tenant("etl"), "-role")
+        admin.execute_command("ACL", "SETUSER", "etl", "on", ">pw", *acl.tenant("etl"))
     kubectl.secret("etl", "redis://etl:pw@konductor-redis.konductor-system.svc:6379/0")
     kubectl.write("addresses", {"pod/konductor-redis-0:6379": redis.port})
     kubectl.write("deployments", {"controller": installed("controller")})
     jobs = [
-        workload("Job/own", template("./run.sh", wait_barrier="b")),
-        *(workload(f"Job/import-{number}", template(acquire_mutex="m"), f"team-{number}") for number in range(50)),
+        workload("Job/own", template(api="true")),
+        *(workload(f"Job/import-{number}", template(api="true"), f"team-{number}") for number in range(50)),
     ]
-    unlabelled = body("Pod/backup", template()["spec"], "kube-system", **template(acquire_mutex="m")["metadata"])
-    kubectl.write("objects", {str(number): each for number, each in enumerate([*namespaces(), *jobs, unlabelled])})
+    kubectl.write("objects", {str(number): each for number, each in enumerate([*namespaces(), *jobs])})
     with cli_on(redis.url, tmp_path) as made:
         kubectl.prepare(made.env)
         yield made
@@ -292,16 +196,14 @@ def checks_of(document: Json) -> dict[str, str]:
 
 def test_before_the_upgrade_doctor_lists_all_namespaces_with_few_calls_and_does_not_fail(cli, kubectl):
     report = cli.ok("doctor").out
-    assert "\n  etl job/own: no connection for main\n" in report
+    assert "\n  etl job/own\n" in report
     assert "\n  team-49 job/import-49\n" in report
-    assert "\n  kube-system pod/backup: konductor.io/acquire-mutex\n" in report
-    assert "+role" not in report
     assert "doctor cannot see the code of your programs" in report
     assert report.splitlines()[-1] == (
         "warn: the installation is of an earlier release; "
-        "the new defaults of this release affect 52 objects that doctor can see"
+        "the new defaults of this release affect 51 objects that doctor can see"
     )
-    assert sum(" get -o json " in call for call in kubectl.calls) == 4 + len(["kube-system", "aks", SYSTEM])
+    assert sum(" get -o json " in call for call in kubectl.calls) == 4
 
 
 def test_with_this_releases_chart_doctor_lists_only_when_asked(cli, kubectl):
@@ -311,13 +213,15 @@ def test_with_this_releases_chart_doctor_lists_only_when_asked(cli, kubectl):
     assert ("upgrade" in document, checks_of(document)["functions"]) == (False, "fail")
     assert "cronjobs" not in checks_of(document)
     assert [call.split()[4] for call in kubectl.calls if " get -o json " in call] == [CRON_JOBS_AND_BARRIERS]
-    assert cli("doctor", "--upgrade", "-o", "json").json["upgrade"]["changes"][0]["name"] == "connect"
+    assert cli("doctor", "--upgrade", "-o", "json").json["upgrade"]["changes"][0]["name"] == "api-locks"
 
 
+@pytest.mark.parametrize("is_upgraded", [True, False])
 @pytest.mark.parametrize("may_list_all", [True, False])
-def test_after_the_upgrade_doctor_still_lists_the_cron_jobs_that_start_early(cli, kubectl, may_list_all):
-    controller = named(render(), "Deployment", "konductor-controller")
-    kubectl.write("deployments", {"controller": {**controller, "status": {"readyReplicas": 2}}})
+def test_doctor_lists_the_cron_jobs_that_start_early(cli, kubectl, may_list_all, is_upgraded):
+    if is_upgraded:
+        controller = named(render(), "Deployment", "konductor-controller")
+        kubectl.write("deployments", {"controller": {**controller, "status": {"readyReplicas": 2}}})
     kubectl.write("refusal", {} if may_list_all else {"--all-namespaces": FORBIDDEN})
     elsewhere = workload("CronJob/mail", template(wait_for="job[a=b]"), "seed")
     kubectl.write("objects", {str(number): each for number, each in enumerate([*nightly(), elsewhere])})
@@ -338,7 +242,7 @@ def test_a_user_of_one_namespace_gets_its_list_and_learns_what_is_missing(cli, k
 def test_a_forbidden_kind_hides_no_other(cli, kubectl):
     kubectl.write("refusal", {"daemonsets.apps": FORBIDDEN})
     report = cli.ok("doctor").out
-    assert "affect 52 objects that doctor can see, but its list is incomplete" in report
+    assert "affect 51 objects that doctor can see, but its list is incomplete" in report
     assert f"doctor could not list:\n  workloads of the cluster: {FORBIDDEN}" in report
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
@@ -141,20 +140,3 @@ def test_existing_workloads_still_roll_out_scale_and_start_jobs(ignored):
     ignored("create", "job", "tonight", "--from=cronjob/cronjob")
     until(lambda: "second" in ignored("get", "pods", "-o", "json"), "the rollout has a pod", timeout=PATIENCE)
     until(lambda: "tonight" in ignored("get", "pods", "-o", "name"), "the Job has a pod", timeout=PATIENCE)
-
-
-def test_doctor_names_existing_workloads_only_when_asked_after_the_upgrade(ignored):
-    bypass(ignored, is_on=True)
-    ignored.apply(workload("Deployment", LOCK), workload("CronJob", LOCK), workload("Pod", LOCK))
-    bypass(ignored, is_on=False)
-
-    def doctor(*options: str) -> Document:
-        command = ["koncli", "doctor", "-n", SYSTEM, "-o", "json", *options]
-        return json.loads(subprocess.run(command, capture_output=True, check=False).stdout)
-
-    assert "upgrade" not in doctor()
-    report = doctor("--upgrade")["upgrade"]
-    assert report["notListed"] == []
-    (change,) = (change for change in report["changes"] if change["name"] == "ignored-namespace")
-    named = [entry["object"] for entry in change["affected"] if entry["namespace"] == ignored.name]
-    assert named == ["cronjob/cronjob", "deployment/deployment", "pod/pod"]

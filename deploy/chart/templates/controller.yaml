@@ -3,7 +3,7 @@ kind: Deployment
 metadata:
   annotations:
     # While an installation has a lower number, `koncli doctor` lists what the new defaults affect.
-    chart.konductor.io/defaults: "2"
+    chart.konductor.io/defaults: "3"
   {{- include "konductor.metadata" (tuple . "controller" "konductor-controller") | nindent 2 }}
 spec:
   replicas: {{ .Values.controller.replicas }}

@@ -1,1 +1,1 @@
-"""Lists the workloads, resources and settings of a cluster that the new defaults of this release affect."""
+"""Lists the workloads of a cluster that the new defaults of this release affect."""

@@ -6,12 +6,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from koncli.doctor.findings import Finding, doubtful, good, hidden
 from koncli.doctor.upgrade.changes import DEFAULTS_ANNOTATION, DEFAULTS_REVISION, UNSEEN, Affected, Change
-from koncli.doctor.upgrade.cron_jobs import early_cron_jobs
-from koncli.doctor.upgrade.resources import affected_resources
-from koncli.doctor.upgrade.settings import affected_settings
 from koncli.doctor.upgrade.workloads import affected_workloads
 from konductor_core.pods.annotations import CONTROLLER
-from konductor_core.values.kube_objects import KubeObject
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -43,14 +39,7 @@ class UpgradeReport(NamedTuple):
     @classmethod
     def of(cls, inventory: Inventory) -> UpgradeReport:
         """Return the report about the objects of a cluster."""
-        # The webhook refuses nothing in the namespaces that it ignores.
-        reviewed = [body for body in inventory.workloads if not inventory.ignoring_labels(KubeObject(body).namespace)]
-        entries = [
-            *affected_workloads(inventory),
-            *affected_resources(inventory.resources),
-            *early_cron_jobs([*reviewed, *inventory.resources]),
-            *affected_settings(inventory),
-        ]
+        entries = list(affected_workloads(inventory))
         by_change = {change: sorted(entry for entry in entries if entry.change is change) for change in Change}
         return cls({change: objects for change, objects in by_change.items() if objects}, inventory.gaps)
 
@@ -61,7 +50,7 @@ class UpgradeReport(NamedTuple):
         objects = "1 object" if count == 1 else f"{count} objects"
         message = f"the new defaults of this release affect {objects} that doctor can see"
         if self.gaps:
-            remedy = "run koncli doctor as a user who may list workloads, pods and Konductor's resources everywhere"
+            remedy = "run koncli doctor as a user who may list namespaces, and workloads and pods in all of them"
             make_finding = doubtful if count else hidden
             return make_finding(f"{message}, but its list is incomplete", remedy)
         if count:

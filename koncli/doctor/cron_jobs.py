@@ -6,10 +6,9 @@ keys between two CronJobs.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.doctor.findings import doubtful
-from koncli.doctor.upgrade.changes import Affected, Change
 from konductor_core.check.early_starts import CronJobBarriers, constant_selectors, shared_barriers, unkeyed_spec
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.kube_objects import KubeObject
@@ -22,7 +21,24 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
-__all__ = ["cron_jobs", "early_cron_jobs"]
+__all__ = ["EarlyCronJob", "cron_jobs", "early_cron_jobs"]
+
+_SELECTOR_REMEDY: Final = (
+    "for a selector, give waiting and selected pods the same konductor.io/run: docs/every-night.md#cronjobs"
+)
+_BARRIER_REMEDY: Final = (
+    "for a Barrier, give the CronJobs' pods the same konductor.io/run, and between two runs create the Barrier "
+    "again with keyed: true: docs/every-night.md#cronjobs"
+)
+
+
+class EarlyCronJob(NamedTuple):
+    """A CronJob that can start on the work of an earlier run."""
+
+    ref: ObjectRef
+    wait: str
+    """The faulty wait, such as `waits for job[stage=extract]`."""
+    remedy: str
 
 
 def cron_jobs(cluster: Cluster, own_namespace: str) -> Finding | None:
@@ -35,15 +51,15 @@ def cron_jobs(cluster: Cluster, own_namespace: str) -> Finding | None:
     if error:
         own_bodies, _ = cluster.get_all(kinds, f"--namespace={own_namespace}")
         bodies = [*(body for body in bodies if KubeObject(body).namespace != own_namespace), *own_bodies]
-    entries = sorted(early_cron_jobs(bodies), key=lambda entry: (entry.namespace, entry.id))
+    entries = sorted(early_cron_jobs(bodies))
     if not entries:
         return None
-    names = "; ".join(f"{entry.namespace} {entry.id} ({entry.detail})" for entry in entries)
-    remedies = "; ".join(change.remedy for change in Change if any(entry.change is change for entry in entries))
+    names = "; ".join(f"{entry.ref.namespace} {entry.ref.id} ({entry.wait})" for entry in entries)
+    remedies = "; ".join(dict.fromkeys(entry.remedy for entry in entries))
     return doubtful(f"these CronJobs can start on the work of an earlier run: {names}", remedies)
 
 
-def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[Affected]:
+def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[EarlyCronJob]:
     """Yield each CronJob that waits in one of the two faulty ways, given the objects of a cluster. Does no I/O."""
     objects = [listed for listed in map(KubeObject, bodies) if not listed.is_deleting]
     users_of_barriers = []
@@ -54,8 +70,7 @@ def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[Affected]:
         elif listed.body["kind"] == "CronJob":
             users_of_barriers.append(CronJobBarriers.read(listed.body, listed.namespace, with_commands=True))
             if selectors := constant_selectors(listed.body):
-                detail = f"waits for {', '.join(selectors)}"
-                yield Affected(Change.CRONJOB_SELECTOR, listed.namespace, listed.ref("CronJob").id, detail)
+                yield EarlyCronJob(listed.ref("CronJob"), f"waits for {', '.join(selectors)}", _SELECTOR_REMEDY)
 
     # One entry for each waiting CronJob names all its barriers, each with the CronJobs that arrive there.
     arrivers: dict[ObjectRef, dict[ObjectRef, list[ObjectRef]]] = {}
@@ -66,4 +81,4 @@ def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[Affected]:
             f"at {barrier.relative_to(waiter.namespace)} for {', '.join(ref.id for ref in refs)}"
             for barrier, refs in by_barrier.items()
         ]
-        yield Affected(Change.CRONJOB_BARRIER, waiter.namespace, waiter.id, f"waits {', and '.join(waits)}")
+        yield EarlyCronJob(waiter, f"waits {', and '.join(waits)}", _BARRIER_REMEDY)
