@@ -1,7 +1,5 @@
 """Run the benchmarks, and print the results as Markdown."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import sys

@@ -13,8 +13,6 @@ The init container and the hook each start Python, and import next to nothing. T
 modules, the TLS connection and the calls to Redis.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

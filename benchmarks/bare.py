@@ -1,7 +1,5 @@
 """The commands of a contended permit from a bare connection: the most that a client could reach."""
 
-from __future__ import annotations
-
 import os
 from time import sleep
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """A thousand waiters in four processes: from the last arrival until all of them know, beside bare pub/sub."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from time import monotonic, sleep

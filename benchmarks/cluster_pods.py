@@ -1,7 +1,5 @@
 """The active controller next to many pods: those that do not concern it, and its own as they come and go."""
 
-from __future__ import annotations
-
 import asyncio
 from time import monotonic, time
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Redis commands that a hand-over and an idle wait cost, as MONITOR shows them."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import contextmanager
 from time import sleep

@@ -8,8 +8,6 @@ the permit, and with the third the waiter confirms the grant. Without the confir
 permit for a whole TTL.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 The controller and the webhook run as processes of this machine, and pods get no node: the cluster needs no kubelet.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -5,8 +5,6 @@
 The controller is a process of its own; the Kubernetes API is emulated in this one, and Redis is a private server.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -1,7 +1,5 @@
 """Forked workers that talk with the benchmark over a pipe each."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

@@ -1,7 +1,5 @@
 """Waiters that were killed while they queued: the delay that they cause, and the grants that are left in a storm."""
 
-from __future__ import annotations
-
 import random
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final

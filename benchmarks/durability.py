@@ -3,8 +3,6 @@
 The replica is on the same machine. With `volatile-lru`, the client checks for evictions after each grant.
 """
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path

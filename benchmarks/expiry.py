@@ -1,7 +1,5 @@
 """Time from a killed holder's TTL to the next grant, by the server's clock."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from time import sleep
 from typing import TYPE_CHECKING, Final, Protocol

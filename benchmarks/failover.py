@@ -9,8 +9,6 @@ arriving at a barrier. The *pause* of a round is the longest time between two gr
 MEND` adds a fault: one shell command that kills or cuts off the master's node, and one that brings it back.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

@@ -8,8 +8,6 @@ seconds, except while the controllers are replaced, another namespace gets a pod
 *release* is the removal of its scheduling gate.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor

@@ -3,8 +3,6 @@
 A row "A / B" is the median of the rounds' ratios, so it can differ from the ratio of the medians.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The start of `koncli --version` and the memory of the sidecar, beside the code of the last release."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

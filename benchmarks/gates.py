@@ -4,8 +4,6 @@ A thousand gates are in one namespace. The CPU time is measured without clients,
 gate. An *opening* lasts from a resource becoming ready until its gate's client continues.
 """
 
-from __future__ import annotations
-
 import asyncio
 from time import monotonic
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Cost of a single acquire and release with many holders and many waiters."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from time import monotonic

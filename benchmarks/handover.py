@@ -4,8 +4,6 @@ The waiters are threads of another process. Each tells when it has got its turn,
 benchmark waits until all are queued, and then releases for the present holder.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import ExitStack

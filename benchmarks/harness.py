@@ -4,8 +4,6 @@ The server listens on loopback TCP, as pods reach theirs over a network, unless 
 for each benchmark and keeps nothing on disk.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import shutil

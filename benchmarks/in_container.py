@@ -1,7 +1,5 @@
 """Measures programs from inside a container: `python -c <this text> WHAT ROUNDS` prints a number for each round."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

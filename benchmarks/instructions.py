@@ -22,8 +22,6 @@ Each case is also counted with the code of the last release. To compare with ano
     BENCHMARK_BASELINE=main python -m benchmarks --only instructions
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

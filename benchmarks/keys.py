@@ -1,7 +1,5 @@
 """Cost of a lock that is one key of a keyed mutex: its first use, later ones, and beside many other keys."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import TYPE_CHECKING, Final
 

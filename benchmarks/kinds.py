@@ -1,7 +1,5 @@
 """The cost of two calls of each kind, without contention."""
 
-from __future__ import annotations
-
 from itertools import cycle
 from typing import TYPE_CHECKING, Final
 

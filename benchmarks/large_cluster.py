@@ -1,7 +1,5 @@
 """The controller in a large cluster: pods that do not concern it, thousands of objects at rest, and a new leader."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """The code of the last release, for benchmarks that run it beside the present code."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

@@ -4,8 +4,6 @@ A client locks and unlocks the keys of one mutex in pipelined batches of 1,000. 
 for a minute, so peak memory depends on how many keys are used per minute, not on their total number.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final

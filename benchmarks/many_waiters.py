@@ -4,8 +4,6 @@ The process may open 256 files, and starts all its asyncio tasks at once. Each t
 ten permits. Memory is the process' peak resident size, and connections are counted every 50 ms.
 """
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import ExitStack, contextmanager
 from time import sleep

@@ -1,7 +1,5 @@
 """Redis' time for members that join one lease and leave it again, for 100 members and for 1,000."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from benchmarks.figures import Line, at_most, line, ratios

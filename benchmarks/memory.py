@@ -4,8 +4,6 @@ Konductor is measured in two ways: as the sum of its Redis keys, and as the grow
 have names of 40 characters, and their pod and node are recorded.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final

@@ -9,8 +9,6 @@ Redis has the settings of the chart. It, the controller and both namespaces shar
 Redis allows at most 1,000 connections, and no network policy protects it.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import multiprocessing

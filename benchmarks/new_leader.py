@@ -4,8 +4,6 @@ A replica that becomes the leader checks every resource once. It handles changed
 statuses stay current meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from time import monotonic

@@ -5,8 +5,6 @@
 The browser is the chromium on the path. A view is there when the browser has painted it.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

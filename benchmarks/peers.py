@@ -3,8 +3,6 @@
 redis-semaphore-eval asks for an old redis-py in its metadata; it works with the present one.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import redis_lock

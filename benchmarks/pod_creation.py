@@ -1,7 +1,5 @@
 """The creation of pods: without Konductor, with its annotations, and with a webhook that does nothing."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from base64 import b64encode

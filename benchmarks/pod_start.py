@@ -4,8 +4,6 @@ Times are those that the apps print, by the clock of this machine, which must be
 sidecar and an init container that do nothing: what the kubelet and the runtime take for two more containers.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ The programs connect to a private Redis with TLS. A Python in the same container
 engine is not measured.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

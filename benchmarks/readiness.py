@@ -6,8 +6,6 @@ plain pod is ready, and removes a scheduling gate of its own from the next pod w
 Eleven pods start in turn under one mutex, in two rounds. The probe's period and the next pod's start are not included.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import tempfile

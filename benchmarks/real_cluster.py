@@ -8,8 +8,6 @@ The controller runs beside two webhook replicas, and the benchmark writes the po
 of the cost of an annotated pod is the API server's, which stores the injected containers.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

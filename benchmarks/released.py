@@ -1,7 +1,5 @@
 """An acquire and its release with the present code, beside the code of the last release."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import ExitStack
 from functools import partial

@@ -10,8 +10,6 @@ A benchmark updates three kinds of places on the page, which are marked with its
 was started.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import re

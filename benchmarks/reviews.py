@@ -3,8 +3,6 @@
 python -m benchmarks.reviews
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

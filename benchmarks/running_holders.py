@@ -5,8 +5,6 @@ One kubelet cannot run so many pods. They are on a Node without a machine, for w
 The cost is the CPU time of both controller replicas over two minutes, from 30 s after the last pod's start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import tempfile

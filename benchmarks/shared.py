@@ -4,8 +4,6 @@ To enforce `maxPerNamespace`, Redis adds up the permits of each namespace. Redis
 fewer than 25 holders, and all their permits together stay within `maxPerNamespace`.
 """
 
-from __future__ import annotations
-
 import os
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A whole `koncli barrier arrive`, beside a bare Python and one that imports click and redis-py."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """From SIGTERM to the exit of the containers in a pod, beside a Python that only waits."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

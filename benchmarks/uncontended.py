@@ -1,7 +1,5 @@
 """One process acquires and releases a free permit, as threads do it and as tasks do."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ Those pods wait for a complete Job and a ready Service. Then 1,000 pods wait for
 is the CPU time of both controller replicas over two minutes, from 30 s after the last pod has got its Event `Waiting`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -9,8 +9,6 @@ release runs after the present code, on a server of its own.
 The waits are on Valkey, which the chart installs. That of the wheel has no TLS, so another server shows what this adds.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import resource

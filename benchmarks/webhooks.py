@@ -5,8 +5,6 @@
 Konductor's webhook uses the cluster of KUBECONFIG. With the directory of a certificate, the other one is served.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -5,8 +5,6 @@ An *object* is one of Konductor's barriers, semaphores and so on, and a *handle*
 settings, such as tonight's date, may supply it.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 

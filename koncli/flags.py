@@ -1,7 +1,5 @@
 """The options that every command of koncli accepts, such as `--namespace`."""
 
-from __future__ import annotations
-
 
 class Flags:
     """The values of the options that every command accepts. None means that an option was not given."""

@@ -5,8 +5,6 @@ again after its nudge. Some changes send no nudge, such as the expiry of a lease
 such change is due. A *round* reads all objects that are due. A `Feeder` runs a Follower in a thread.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Generator

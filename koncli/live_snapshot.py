@@ -5,8 +5,6 @@ pods. A keyed object has an independent copy for each *key* (`NAME/KEY`), and ea
 type `Key` is something else: the kind and name of an object.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

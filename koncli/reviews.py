@@ -4,8 +4,6 @@
 server's rules for names. A *finding* is a mistake that fails the check, and a *warning* does not fail it.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap, defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

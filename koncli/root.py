@@ -1,7 +1,5 @@
 """The root command of koncli, and the function that runs one command line. Commands are imported when they are used."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """All commands of koncli. Each command's module is imported only when the command is used."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING
 

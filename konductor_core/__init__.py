@@ -8,8 +8,6 @@ with Konductor("redis://localhost:6379/0", namespace="etl") as k:
         load(fencing_token=lease.token)
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING
 

@@ -28,8 +28,6 @@ This module also holds the wording that all error messages share: `quoted`, `eit
 `did_you_mean`, `instead`, `one_line`, `refuse_unknown` and `install`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, ClassVar
 

@@ -4,8 +4,6 @@ RBAC must grant every call. A client gets its RBAC rules when it is made, and re
 grant then fails in its first test, and not in a cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -14,8 +14,6 @@ A deployment is a server behind a unix socket, or what KONDUCTOR_TEST_DEPLOYMENT
 all. A missing redis-server skips the test at home, and fails it where CI=true (`tests.support.needs`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import inspect

@@ -1,7 +1,5 @@
 """Markdown reference of the annotations, generated from their declarations."""
 
-from __future__ import annotations
-
 from textwrap import fill
 from typing import Final
 

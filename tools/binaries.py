@@ -3,8 +3,6 @@
 python -m tools.binaries PROGRAM...    install those that are missing, and print the path of each
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ Tests give their programs an environment of their own, so no variable can start 
 the virtual environment does that while this runs. A process that is killed with SIGKILL leaves no data.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

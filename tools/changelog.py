@@ -1,7 +1,5 @@
 """Read CHANGELOG.md. `python -m tools.changelog 1.2.3` prints the notes of a release, for its page."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -5,8 +5,6 @@ Nothing is described twice: a command that is the same in several groups has one
 in several sections has one row.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections import Counter

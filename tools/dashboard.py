@@ -1,7 +1,5 @@
 """The Grafana dashboard: what stands where, and the queries behind it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any, Final

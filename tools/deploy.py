@@ -10,8 +10,6 @@ base/                                  the chart with its default values and wit
 kustomization.yaml                     puts them together
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -6,8 +6,6 @@
 The same files give the same bytes: times are those of the commit, and the build tools are locked with their hashes.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

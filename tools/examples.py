@@ -1,7 +1,5 @@
 """Copy the files that README and task pages show to examples/, so that a page is the only source of its manifests."""
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Final

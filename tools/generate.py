@@ -16,8 +16,6 @@ A generated file is never edited by hand. In the folders of `OWNED` there are no
 project's version and address are written; see tools/stamps.py.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes what `konductor_core.check` must know of koncli's options. The library cannot import koncli's commands."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import click

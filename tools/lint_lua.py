@@ -4,8 +4,6 @@ A file of `lua/` alone has names that others define, so luacheck gets the whole 
 text that it prints the path of.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -12,8 +12,6 @@ The library's name has a hash of its code, and its functions' names begin with i
 and each client calls the functions it was built with.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

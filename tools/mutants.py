@@ -1,7 +1,5 @@
 """`make mutants`: test a seeded sample of the mutants of `[tool.mutmut]` in pyproject.toml, and show the survivors."""
 
-from __future__ import annotations
-
 import argparse
 import random
 import re

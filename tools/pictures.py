@@ -3,8 +3,6 @@
 One half shows a night on which much is stuck, the other the ETL example from its beginning to its end.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import tempfile

@@ -1,7 +1,5 @@
 """Builds of the images with podman, also on a machine that reaches package mirrors and no registry."""
 
-from __future__ import annotations
-
 import configparser
 import re
 import shutil

@@ -6,8 +6,6 @@ annotated tag v1.2.3 with the changes as its message. The remote "origin" tells 
 Nothing is published before that tag is pushed: then .github/workflows/release.yml builds and publishes everything.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

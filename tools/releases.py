@@ -1,7 +1,5 @@
 """The releases that tests and benchmarks run beside the present code. `python -m tools.releases` prints the latest."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ in the chart, and in the images that pages name. The address is also in the char
 pages. `make generate` writes them, so `make verify` finds a version that was forgotten.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

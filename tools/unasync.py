@@ -1,7 +1,5 @@
 """Make the drivers, the handles and the ledger for threads from those for asyncio, by replacing words."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 What the defaults cannot say, such as the choices of a word, is in `_MORE`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any, Final

@@ -9,8 +9,6 @@ The figures of `local run` include the pods' processes. `rerun` talks to a clust
 out, and whose requests count as round trips.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs one koncli command in a process of its own, and measures what it costs."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

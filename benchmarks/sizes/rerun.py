@@ -6,8 +6,6 @@ The file `stand-in` then has the number of requests, and the processor time that
 to subtract. So the result is koncli's own work, without the starts of kubectl. The memory includes the stand-in's Jobs.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """The data on which the commands are timed. A *shape* is one way to be large, such as many keys or a deep pipeline."""
 
-from __future__ import annotations
-
 from itertools import cycle
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

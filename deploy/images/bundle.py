@@ -10,8 +10,6 @@ The programs are in /opt/konductor/bin, all else is in /opt/konductor/python. /i
 image without a distribution needs. The same input gives the same bytes.
 """
 
-from __future__ import annotations
-
 import configparser
 import os
 import re

@@ -3,8 +3,6 @@
 A *key* selects one independent copy of a keyed object, such as `orders` in `mutex/table/orders`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError

@@ -7,8 +7,6 @@ The *keeper*, the sidecar that renews a pod's locks, imports this module too. So
 where it is used.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ A *target* is an `ObjectRef`. With an empty name it stands for all objects of it
 copy of a keyed object, such as `orders` in `mutex/table/orders`. Only in selectors does `key` mean a label's key.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 

@@ -4,8 +4,6 @@ The *root options* are those of `koncli` itself, such as `-o` and `-n`. Every co
 stores them in `App.flags`. So `koncli -o json barrier status x` and `koncli barrier status x -o json` are the same.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import click

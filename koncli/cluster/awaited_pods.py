@@ -5,8 +5,6 @@ awaited Jobs, workloads and Services. For one that does not exist, it lists the 
 a misspelling. If a wait has failed, it lists the failed Jobs, whose pods may be deleted or unknown to Konductor.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import replace

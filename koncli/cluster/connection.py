@@ -5,8 +5,6 @@ forwards a local port to that Redis. So every way to log in that kubectl support
 Each call names the context: another program may change the current one while koncli runs.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 from base64 import b64decode

@@ -6,8 +6,6 @@ threads that end. The shell and kubectl run in a session of their own, so Ctrl-C
 koncli still needs the connection to withdraw its request for a lock.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select

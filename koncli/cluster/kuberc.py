@@ -7,8 +7,6 @@ default `--output`. `KUBERC=off` is no remedy, because the file also has the use
 kubectl ignores the preference for an option that is on the command line. So each call names kubectl's own defaults.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

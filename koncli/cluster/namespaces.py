@@ -1,7 +1,5 @@
 """The namespaces that use Konductor, as far as the user may see them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

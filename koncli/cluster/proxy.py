@@ -8,8 +8,6 @@ Whoever reaches the proxy has the user's rights. So it listens on no port, but o
 the user may enter, and it passes on only the requests for one namespace, and for the discovery of kinds.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """Asks the cluster what Redis cannot show: whether a workload exists, and whether the webhook refuses its pods."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

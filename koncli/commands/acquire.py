@@ -4,8 +4,6 @@ A *lease* is what a holder has of one lock. `koncli acquire` exits while its lea
 renews or releases them by the holder's name.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 Both commands write directly to Redis, not to Kubernetes. They check all input before their first write.
 """
 
-from __future__ import annotations
-
 import codecs
 import sys
 from pathlib import Path

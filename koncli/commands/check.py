@@ -4,8 +4,6 @@ A *finding* is such a mistake, and fails the command. A *warning* is only printe
 `konductor_core/check`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

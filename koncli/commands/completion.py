@@ -1,7 +1,5 @@
 """`koncli completion`: the shell script that completes commands, options and object names."""
 
-from __future__ import annotations
-
 import click
 from click import shell_completion
 

@@ -6,8 +6,6 @@ Redis that a controller has used or refused, and only if this user may see that.
 installation is known to be involved.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

@@ -3,8 +3,6 @@
 A *target* is what an argument names: one object, or, with an empty name, all objects of a kind.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import chain
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The options of `koncli exec`, which holds locks while a command runs. `koncli/execution` does the work."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -5,8 +5,6 @@ or holder), and an `Overview` for a whole namespace. Both begin with the root *c
 labelled lines with the cause, what it blocks, and its remedies. The waits themselves follow.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`koncli get` and `koncli status`: objects as tables, as manifests, or one with all details."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

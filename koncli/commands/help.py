@@ -1,7 +1,5 @@
 """`koncli help`: the help page of a command, as kubectl offers it."""
 
-from __future__ import annotations
-
 import click
 
 from koncli.arguments.usage import Command

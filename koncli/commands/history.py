@@ -1,7 +1,5 @@
 """`koncli history`: one row for each lease (one grant to one holder) of a lock, and how busy the lock was."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

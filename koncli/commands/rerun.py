@@ -9,8 +9,6 @@ it. A Job's *dependents* are the other Kubernetes objects that it owns. The Jobs
 in files still count.
 """
 
-from __future__ import annotations
-
 from contextlib import closing, contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple

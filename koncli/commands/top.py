@@ -1,7 +1,5 @@
 """`koncli top`: a live screen of a namespace: objects, holders, waiters and events."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

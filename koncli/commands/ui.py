@@ -1,7 +1,5 @@
 """`koncli ui`: the page in the browser that shows who holds, who waits, and why."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

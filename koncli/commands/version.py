@@ -1,7 +1,5 @@
 """`koncli version`."""
 
-from __future__ import annotations
-
 import platform
 from typing import TYPE_CHECKING
 

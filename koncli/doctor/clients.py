@@ -1,7 +1,5 @@
 """Checks whether clients or pods that are older than the previous release still call Redis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from koncli.doctor.findings import Finding, doubtful, good

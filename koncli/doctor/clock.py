@@ -1,7 +1,5 @@
 """Check that the server's clock runs evenly: leases expire by it."""
 
-from __future__ import annotations
-
 import time
 from itertools import pairwise
 from threading import Event

@@ -1,7 +1,5 @@
 """Checks that the controller would work as this Redis user, by trying what it needs beyond a namespace's rights."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final
 

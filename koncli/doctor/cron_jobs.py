@@ -4,8 +4,6 @@
 keys between two CronJobs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.doctor.findings import doubtful

@@ -1,7 +1,5 @@
 """Checks that Redis does not forget granted locks: its memory, its disk and its replicas."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The result of a check: a verdict, a message and a remedy."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Literal
 

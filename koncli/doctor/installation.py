@@ -5,8 +5,6 @@ the same Redis. The ID is called the *installation* here. A check returns a `Fin
 makes ok, `doubtful` warn, `bad` fail, and `hidden` unknown.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden

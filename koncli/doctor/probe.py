@@ -3,8 +3,6 @@
 In a Redis Cluster, they go to the server that has the namespace's keys.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Explains why a pod of the chart's Redis does not start, for `koncli doctor` and `make deploy`. Does no I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from koncli.doctor.findings import Finding, bad

@@ -1,7 +1,5 @@
 """Checks the Redis user's permissions, by trying each command that Konductor needs on a scratch key."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Final

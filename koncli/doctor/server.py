@@ -1,7 +1,5 @@
 """Check the connection, the server's version and its role."""
 
-from __future__ import annotations
-
 from statistics import median
 from time import monotonic
 from typing import TYPE_CHECKING, Final

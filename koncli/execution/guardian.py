@@ -25,8 +25,6 @@ The guardian's memory counts against the limit of the command's container. So it
 `konductor_core`, which would take another mebibyte.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import json

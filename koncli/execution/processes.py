@@ -7,8 +7,6 @@ descendants in /proc. Elsewhere each call does as much as the system allows.
 The first process of a container imports this module before its program starts, so it imports little itself.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

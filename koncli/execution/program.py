@@ -1,7 +1,5 @@
 """Finds the program of a command as a shell does, and defines the errors for a program that cannot be run."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import TYPE_CHECKING

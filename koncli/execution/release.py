@@ -4,8 +4,6 @@
 which must succeed only once. It completes or fails that run.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from math import inf

@@ -5,8 +5,6 @@ process that ends the command before its leases end. It is forked first, because
 connections, and so that it starts while redis-py is imported.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

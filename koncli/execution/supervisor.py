@@ -8,8 +8,6 @@ A lock may also order its holder to stop. The holder is *superseded* if a mutex'
 the *winner*. It is *overdue* if it has held the lock for longer than `maxHold`.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -4,8 +4,6 @@ A barrier opens when enough participants have *arrived*, that is, have reported 
 ID* count once. A cyclic barrier starts a new *cycle* each time it opens.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -4,8 +4,6 @@ A gate opens when its conditions are met. `open` and `close` *override* the cond
 keyed gate has an independent copy for each *key*, such as `v42` in `release/v42`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

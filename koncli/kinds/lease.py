@@ -1,7 +1,5 @@
 """`koncli lease`: create, acquire, renew, release, holders, and the verbs of all kinds."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """`koncli mutex`: create, lock, renew, unlock, force-release, and the verbs of all kinds."""
 
-from __future__ import annotations
-
 import click
 
 from koncli.verbs.kind_group import kind_group

@@ -4,8 +4,6 @@ A Once stands for work that must succeed only once, such as a migration. The pro
 *executor*, and holds a lease meanwhile. `asking` and `acting` choose the *holder*, the name under which it does so.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """`koncli rwmutex`: create, rlock, lock, renew, unlock, force-release, and the verbs of all kinds."""
 
-from __future__ import annotations
-
 from koncli.verbs.kind_group import kind_group
 from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_create, add_force_release, add_lock, add_release, add_renew

@@ -4,8 +4,6 @@ A *slot* is a permit with a name, such as that of a test database. A keyed semap
 *key*, such as a customer, and an *override* gives one key another number of permits.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

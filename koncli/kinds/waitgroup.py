@@ -4,8 +4,6 @@ A wait group counts *members*, the tasks that were added and are not done yet. A
 it is added again. Members without a name are only a number.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

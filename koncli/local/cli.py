@@ -3,8 +3,6 @@
 The runner's modules are imported inside the functions, so that `koncli local --help` does not load them.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The server listens on a free loopback port, has a random password, saves nothing, and ends with the runner.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib.util

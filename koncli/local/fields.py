@@ -5,8 +5,6 @@ that one call of koncli reports them together. Fields without a meaning for a lo
 scheduling, are *ignored*, and most of them are listed in a note.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """The limit of open files. A run needs several for each container, and macOS starts programs with a limit of 256."""
 
-from __future__ import annotations
-
 import resource
 from contextlib import suppress
 from typing import Final

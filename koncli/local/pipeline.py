@@ -5,8 +5,6 @@ run is *hopeless* if it cannot complete and has nothing left to wait for. A fail
 clean-up Job may wait for that failure and must still run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

@@ -7,8 +7,6 @@ The *outcome* says how the run has ended, and has koncli's exit code. A `Host` i
 get from this machine, such as volumes and variables.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

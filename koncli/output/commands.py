@@ -3,8 +3,6 @@
 Without them, a remedy that `koncli --context=staging explain` prints would run against the default cluster.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Describes the events in an object's history, such as grants, for `koncli events`, `koncli top` and the web UI."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.values.amounts import mode_of

@@ -1,7 +1,5 @@
 """Tells the user that a list of a keyed object's keys is cut."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from koncli.output.formats import message

@@ -4,8 +4,6 @@ A *lease* is one grant to one holder. The leases are reconstructed from the lock
 newest, so some times are unknown.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live.sentences import counted

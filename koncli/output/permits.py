@@ -3,8 +3,6 @@
 A *lease* is what a holder gets. Under a rate limit, it is only a *start*, which is counted and holds nothing.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.errors import LeaseLost, NotHolder

@@ -7,8 +7,6 @@ A *lease* is a granted lock or permit, and its *holder* is the name under which 
 independent copy for each *key*, such as `orders` in `mutex/table/orders`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 

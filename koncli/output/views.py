@@ -15,8 +15,6 @@ The less obvious labels mean:
 - *Listening*: the clients that wait for a Once's result, without asking to do its work.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.output.formats import GREY

@@ -5,8 +5,6 @@ pod, it *binds* the lease: the lease stops expiring, and the controller releases
 leaves a process behind that renews the lease while the calling script runs. With `--ttl`, it does neither.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, cast

@@ -4,8 +4,6 @@
 imports redis-py only then, because most leases are released before their first renewal.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import closing, suppress

@@ -5,8 +5,6 @@ need not start a second one. A release deletes the file, which has the renewer c
 Otherwise a loop that locks and unlocks would leave hundreds of renewers that wait for their first renewal.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

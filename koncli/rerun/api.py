@@ -4,8 +4,6 @@ kubectl starts once for each list of the whole namespace, and once as a proxy fo
 the number of its starts does not depend on the number of Jobs.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -8,8 +8,6 @@ Job `extract` with three indexes has failed, and its barrier has the arrivals `e
 indexes have succeeded, a rerun keeps them, and repeats only index 1. Does no I/O.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -8,8 +8,6 @@ For example, `report` of the run `2026-12-14` has `wait-for: job[stage=extract]:
 its Jobs that label, and 24 of its times have that run. If three of these Jobs still exist, the other 21 are *missing*.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -8,8 +8,6 @@ decides what is repeated and reset between them.
 A *backfill* is `koncli rerun cronjob/report --run RUN --from-start`. It also repeats the awaited Jobs that exist.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The method computes the schedule's nearest times before and after it. For the sc
 refused, and the error suggests 02:00.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final

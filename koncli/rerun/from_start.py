@@ -11,8 +11,6 @@ graph of what comes before what, and repeats every node on a path from one seed 
 Jobs are repeated, and the barrier is reset so that `verify` waits for the new `migrate`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 

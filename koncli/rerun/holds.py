@@ -4,8 +4,6 @@ A *hold* is a lock that the Jobs of a pipeline share until a barrier opens (`hol
 the Jobs or pods that have joined it. A *run* is one execution of the pipeline, such as tonight's.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

@@ -9,8 +9,6 @@ Job that repeats `extract-29953290` does the same work, whatever it is called. A
 group when it is counted there. A *keyed* object has an independent copy for each *key*, which is by default the run.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any

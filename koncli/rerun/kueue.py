@@ -8,8 +8,6 @@ The Workload keeps the submitted pod template, so that is restored from there. W
 annotation `last-applied-configuration` is used.
 """
 
-from __future__ import annotations
-
 import json
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final

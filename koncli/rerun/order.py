@@ -7,8 +7,6 @@ until its successor exists.
 The method is a topological sort in rounds. Each round has the Jobs whose predecessors are all in earlier rounds.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING
 

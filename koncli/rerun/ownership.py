@@ -4,8 +4,6 @@ Kubernetes deletes an object once all its owners are gone. So a *dependent*, suc
 owns, first loses its reference to the failed Job, and later gets one to the new Job.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

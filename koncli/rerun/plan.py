@@ -16,8 +16,6 @@ An *object* is a resource of Konductor, such as a barrier. It is *closed* while 
 *arrives* at a barrier or wait group when it is counted there. A *keyed* object has an independent copy for each *key*.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 

@@ -8,8 +8,6 @@ A *kept index* is a complete index of an Indexed Job that is not repeated. Its n
 does no work.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

@@ -8,8 +8,6 @@ Each step may be repeated, and the Jobs are saved in files before the first one.
 that was interrupted anywhere, or that has lost a reply.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING

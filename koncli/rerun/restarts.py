@@ -9,8 +9,6 @@ For example, `migrate` has succeeded, `verify` has failed, and the hold has ende
 refused unless it repeats `migrate` too, or has `--force`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

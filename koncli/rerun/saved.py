@@ -4,8 +4,6 @@ A Job is deleted before its successor is created, and meanwhile the file is its 
 status, and under `rerun` what else is needed. A file without `rerun` has only the Job, and is read too.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

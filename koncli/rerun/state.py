@@ -9,8 +9,6 @@ A *run* is one execution of a pipeline, and the default *key* of a keyed *latch*
 A Job is *superseded* if the `onConflict` of a mutex has ended it in favour of another Job.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from datetime import UTC, datetime

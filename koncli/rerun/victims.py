@@ -12,8 +12,6 @@ begins when it is created or reset. A *keyed* object has an independent copy for
 of its own.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -7,8 +7,6 @@ An awaited Job that is replaced in the same rerun needs no check, because a reru
 A *run* is one execution of a pipeline, and a Job's *work* is the name that all its attempts share.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from koncli.rerun.jobs import last_attempt

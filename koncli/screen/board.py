@@ -4,8 +4,6 @@ One thread reads from Redis into a `Board`. Another thread takes a `Frame` from 
 object has an independent copy for each *key* (`NAME/KEY`), and each copy has a status of its own.
 """
 
-from __future__ import annotations
-
 import heapq
 import threading
 import time

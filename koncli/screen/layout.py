@@ -3,8 +3,6 @@
 Widths are counted in the terminal's character cells. `room` is the width, or number of rows, that is available.
 """
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from dataclasses import dataclass, replace

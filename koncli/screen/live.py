@@ -1,7 +1,5 @@
 """Draws the screen of `koncli top` with rich: after each change in Redis, keystroke or resize, and every second."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

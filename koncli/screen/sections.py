@@ -4,8 +4,6 @@
 other work. That is no failure that needs a repair, so it is shown in grey.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads single keystrokes for `koncli top`, and defers signals until the terminal's modes are restored."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -6,8 +6,6 @@
 - `source` connects to the Redis that everything is read from.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 

@@ -8,8 +8,6 @@ The secret is in the arguments of the program that opens the browser, where othe
 module therefore also looks up in /proc/net which user owns the connection.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """The style, the script and the icon of all pages. They are inlined, so that a browser can show a page at once."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from hashlib import sha256
 from pathlib import Path

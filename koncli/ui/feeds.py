@@ -4,8 +4,6 @@ A *feed* follows one namespace in Redis, in a thread of its own, and all pages a
 one of the independent copies of a keyed object, such as `orders` in `mutex/table/orders`.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import defaultdict

@@ -7,8 +7,6 @@ A *key* is one of the independent copies of a keyed object, such as `orders` in 
 granted lock or permit.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import replace

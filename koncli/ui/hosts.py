@@ -4,8 +4,6 @@ A host knows the pod `load` of the namespace `team-a` as `@team-a/load`. The pag
 the host's lock `warehouse/mutex/db`. Does no I/O.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.values.guests import split_guest

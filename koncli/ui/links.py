@@ -3,8 +3,6 @@
 All text from users is escaped, here or by the templates.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 from urllib.parse import urlencode

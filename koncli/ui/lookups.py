@@ -5,8 +5,6 @@ A *feed* keeps a snapshot of a namespace up to date. A *key* is one of the indep
 objects and busy keys, and few idle keys. So it cannot show that a name does not exist: only Redis can.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A namespace is *followed* if a feed, a thread that reads its changes from Redis, keeps its state up to date.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ A *view* is a function that computes a template's variables. It gets the state o
 follows that namespace in Redis.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

@@ -3,8 +3,6 @@
 Pages are rendered from *feeds*: threads that each follow one namespace in Redis, and report its changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

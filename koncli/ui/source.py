@@ -1,7 +1,5 @@
 """Connects pages to Redis, with the user's rights: to the server of a URL, or to that of each cluster namespace."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 from koncli.cluster.namespaces import list_namespaces

@@ -1,7 +1,5 @@
 """The state of a namespace at one moment, from which the content of all pages is computed. Does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING

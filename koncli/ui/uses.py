@@ -1,7 +1,5 @@
 """The uses of objects by jobs: the edges of a pipeline's graph."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal, NamedTuple
 

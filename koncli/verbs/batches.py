@@ -5,8 +5,6 @@ is the reference of one object or, with an empty name, of all objects of a kind.
 its own, so the flows of one namespace share their round trips, and the namespaces take turns.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import KonductorError, Unavailable

@@ -5,8 +5,6 @@ change of a key under the name of the object alone, so the changed key is found 
 lists have a limit, so a key can also enter or leave a list without a change of its own.
 """
 
-from __future__ import annotations
-
 from itertools import compress
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Implements `create` for all kinds: creates or updates an object, and prints which settings have changed."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any

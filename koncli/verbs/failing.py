@@ -1,7 +1,5 @@
 """`fail`, `reopen` and `--on-failure`, which barriers and wait groups share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -7,8 +7,6 @@ so the error of a refused command names the present holders.
 `settings.holder_is_shared` is true in that case: the settings have only the host's name, which all its processes share.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 

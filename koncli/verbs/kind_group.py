@@ -5,8 +5,6 @@ the commands pass on, an empty name means all objects of the kind. A keyed objec
 *key*, written `NAME/KEY`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import click

@@ -4,8 +4,6 @@ A *target* is the reference of one object or, with an empty name, of all objects
 independent copy for each *key*, written `NAME/KEY`, and each key has a status of its own.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ A pause applies to a whole object, to one *key* (an independent copy of a keyed 
 *slots* (named permits of a semaphore). Each ends separately, so `resume` says what stays paused.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 import click

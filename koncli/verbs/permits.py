@@ -4,8 +4,6 @@ Each `add_…` function adds one verb to the group of a kind, under the kind's n
 permit, and its *holder* is the name under which it is held. `asking` and `acting` choose that name.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

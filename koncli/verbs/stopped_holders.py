@@ -1,7 +1,5 @@
 """Tells the user which pods Konductor stops, after a command has taken their locks away."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.formats import message

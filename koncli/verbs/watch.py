@@ -4,8 +4,6 @@ A *target* is the reference of one object or, with an empty name, of all objects
 is something else: the text `NAME` or `NAME/KEY`.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

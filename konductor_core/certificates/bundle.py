@@ -5,8 +5,6 @@ time `overlap` before it signs a certificate, and the old one stays in the bundl
 trusts each certificate that a server shows, even a client that still has the previous bundle.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Keeps a certificate in a Secret that several replicas share. The first replica that finds a renewal due writes it."""
 
-from __future__ import annotations
-
 import base64
 import logging
 from datetime import UTC, datetime

@@ -8,8 +8,6 @@ For example, take a Job that waits for a barrier with `expected: 2`. If only one
 `unknown`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 

@@ -5,8 +5,6 @@ barrier/x", and is *unconditional*: it is sure to run. A shell script is not par
 so its calls may or may not run.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from contextlib import suppress

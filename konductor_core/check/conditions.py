@@ -7,8 +7,6 @@ is doubtful if no manifest acquires that mutex. A *waiter* is the workload or ga
 The module also finds *keys* that cannot exist, such as `orders` in `mutex/table/orders` if `table` is not keyed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

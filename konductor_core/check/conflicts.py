@@ -5,8 +5,6 @@ not be superseded. For example, with `Replace`, each new pod of a Deployment sto
 stops that pod. With `Skip`, a Job may never arrive at a barrier that needs it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.check.latches import awaited_objects

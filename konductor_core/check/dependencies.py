@@ -5,8 +5,6 @@ leads from a node to each node that its progress may help. For example, Job `ext
 which Job `load` waits: the edges lead from `extract` to `ready`, and from there to `load`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cached_property
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ ordinary resources, and then other hooks. For example, `HELM.phase(job, "install
 every ordinary resource, and is None for a `pre-upgrade` hook.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ An *anchor* is a text by which a line is found, such as the name of an annotatio
 malformed, so the functions that read a part return an empty value or a default in that case.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -12,8 +12,6 @@ The webhook refuses the change that adds such a fault, `koncli check` reports it
 ones. All three use this module.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ A *finding* is a reason why something can or may never finish. A *latch* is an o
 group or Once. Workloads are identified by their index in `Pipeline.workloads`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import cached_property

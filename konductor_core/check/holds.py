@@ -11,8 +11,6 @@ A *step* is one thing that a pod does with an object. A *run*, such as tonight's
 Workloads are identified by their index in `Pipeline.workloads`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import chain
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Finds the few objects that a label selector may select, so that a selector is not compared with all of them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING
 

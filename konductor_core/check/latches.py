@@ -11,8 +11,6 @@ one of the independent copies of a keyed object. An *opaque* program has unknown
   barrier `x`, where only `b` arrives, and `b` waits for `job/a`, that graph has the cycle a, x, b, a.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cache
 from typing import TYPE_CHECKING, Final

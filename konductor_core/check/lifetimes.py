@@ -9,8 +9,6 @@ hook's delete policy. A *run* is the value of the annotation `run`, such as the 
 accept a Job of another run.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.deployers import ARGO_CD, HELM, deployers_of

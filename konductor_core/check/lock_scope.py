@@ -7,8 +7,6 @@ With only semaphores there is no safe default. An init container that waits for 
 them, and one that works would exceed the limit. `is_ambiguous` finds such pods.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.commands import steps_of, unseen

@@ -16,8 +16,6 @@ A lock's `capacity` is the number of permits that can be held at once, its `cap`
 app starts if it is endless, else all. Its `needed` is the number of ready pods with which it is available.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple

@@ -13,8 +13,6 @@ A phase's *stage* is before, among or after the ordinary resources, which are th
 The results are warnings, because the manifests do not say which tool applies them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ one whose steps are unknown, such as `python etl.py`, which may use the library.
 of a message is found in a document.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field

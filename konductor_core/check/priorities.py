@@ -1,7 +1,5 @@
 """Warns of a pod's `priority` that has little effect, because the lock's `maxBypass` limits overtaking."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.pods.annotations import Annotation

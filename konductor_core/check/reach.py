@@ -15,8 +15,6 @@ For example, Job `extract` arrives at barrier `ready`, which expects one arrival
 Jobs would stay at zero steps.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final

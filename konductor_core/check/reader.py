@@ -5,8 +5,6 @@ far as they can be read. A program whose steps are unknown is noted as *opaque*.
 default *key* of a keyed barrier, gate, wait group or Once.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final

@@ -7,8 +7,6 @@ To find that time, the method reads the date from the run's name, lists the sche
 those for which the pattern gives the run. So the result cannot differ from what the webhook computes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final

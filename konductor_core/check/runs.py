@@ -9,8 +9,6 @@ For CronJobs, they also compute the runs of some scheduled times. For example, `
 has arrived in Monday's.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC
 from itertools import islice

@@ -7,8 +7,6 @@ A thousand waiters may select the same thousand Jobs. So waiters share one `Sele
 all its Jobs. A waiter gets a step for each Job only if a search may have something to say about a single one of them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from contextlib import suppress
 from dataclasses import replace

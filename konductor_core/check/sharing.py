@@ -5,8 +5,6 @@ that list with the namespaces of the workloads. For example, a Job in `team-a` h
 `shared` lists only `team-b`. A cluster also refuses one request for the locks of two namespaces.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.check.findings import finding

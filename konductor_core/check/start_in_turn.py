@@ -10,8 +10,6 @@ then adds up the permits that the waiting workloads can ask for, and tests wheth
 app. A workload's *number* is its index in `Pipeline.workloads`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 

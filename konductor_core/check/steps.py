@@ -4,8 +4,6 @@ A pod with `wait-for: job/migrate` and `acquire-mutex: db` has two: it waits for
 This module makes the steps of annotations, and `commands` those of calls of koncli.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 

@@ -4,8 +4,6 @@ An Indexed Job with a `successPolicy` completes as soon as some of its indexes h
 training. Kubernetes then deletes the Job's other pods, which therefore never *arrive*: no barrier counts them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live.sentences import counted

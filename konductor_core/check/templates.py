@@ -1,7 +1,5 @@
 """Finds the pod templates in a document, and the number of pods that each one gets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -6,8 +6,6 @@ the manifests of what it waits for. For example, a Deployment of run `v2` waits 
 `v1`.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The warnings of a check. Each cause is printed once, however many workloads it concerns."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple

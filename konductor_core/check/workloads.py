@@ -3,8 +3,6 @@
 A *step* is one thing that a pod does with a Konductor object, such as "acquire mutex/db".
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

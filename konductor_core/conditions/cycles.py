@@ -1,7 +1,5 @@
 """Finds dependency cycles among Gates: a Gate that waits for itself through other Gates can never open."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ can no longer be met, such as the completion of a failed Job, fails the Gate.
 Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it. That is no failure that anyone must repair.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ kind* is any other kind that an administrator has allowed in conditions, such as
 mutex's `onConflict` has skipped or cancelled it in favour of another Job. Does no I/O.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 

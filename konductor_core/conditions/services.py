@@ -1,7 +1,5 @@
 """Derives a Service's observed state from the ready addresses in its EndpointSlices. Does no I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Self

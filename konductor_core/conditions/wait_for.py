@@ -16,8 +16,6 @@ compares their state with the condition. Other conditions take only the second s
 - A state is *unverified* while it is provisional, as for a failed Job that may turn out to be superseded.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple

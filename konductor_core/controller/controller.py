@@ -13,8 +13,6 @@ An *object* is a lock, barrier or the like in Redis, and its *resource* is the c
 *snapshot* is an object's state as read from Redis. A *sweep* queues all objects for reconciliation, changed or not.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -4,8 +4,6 @@ Resources have only `on.event` handlers, so kopf writes nothing: no finalizers, 
 kopf's indexes are not used, because with thousands of objects they take minutes to start.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

@@ -5,8 +5,6 @@ the leader's lease expires. Two leaders at once would do no harm, since every ca
 repeated. The election only saves work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -3,8 +3,6 @@
 Without a subcommand, it runs one replica of the controller as a kopf operator, with the handlers in `handlers`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -4,8 +4,6 @@
 runs this program first. The pod of Redis and the controller wait for the Secrets. An existing password is not changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sys

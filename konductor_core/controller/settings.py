@@ -1,7 +1,5 @@
 """The settings of one replica of the controller, and the parsers of its command-line options."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from math import inf

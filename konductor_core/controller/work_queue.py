@@ -5,8 +5,6 @@ into few calls, and failed calls are retried. Namespaces take turns, so that one
 other.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import logging

@@ -1,7 +1,5 @@
 """Follows the changes of a whole namespace, and scans the keys of all namespaces. For threads only."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from redis.exceptions import RedisError

@@ -4,8 +4,6 @@ Konductor opens connections of its own from the description. So a wait takes non
 protocol, decoding and retries stay its own, and handles can be pickled and used by several event loops.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from urllib.parse import quote

@@ -9,8 +9,6 @@ must not be changed, and the connection gets a list of verify flags to exclude i
 Both functions take a connection that is not connected yet, and leave one without TLS as it is.
 """
 
-from __future__ import annotations
-
 __lazy_modules__ = ["redis.asyncio.connection"]  # koncli has no memory to spare; Python 3.15 imports it at first use
 
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """User name and password of connections. Each new connection reads them again, because they may change."""
 
-from __future__ import annotations
-
 __lazy_modules__ = ["asyncio"]  # koncli has no memory to spare; Python 3.15 imports it at first use
 
 import asyncio

@@ -1,7 +1,5 @@
 """Recognize a server that evicts keys: it can forget a lease, and grant its permits again."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

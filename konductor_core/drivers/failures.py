@@ -3,8 +3,6 @@
 Only this module depends on the error texts of servers, redis-py and OpenSSL.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

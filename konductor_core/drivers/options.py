@@ -1,7 +1,5 @@
 """The options of a client's connections, and how they encode commands."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from functools import partial

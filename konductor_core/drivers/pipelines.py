@@ -5,8 +5,6 @@ trip. The driver treats a pipeline as one call, with one timeout and one budget 
 that have no answer yet. Those may have run already, as may any call whose reply is lost.
 """
 
-from __future__ import annotations
-
 from itertools import batched
 from typing import TYPE_CHECKING, Any, Final
 

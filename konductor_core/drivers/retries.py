@@ -1,7 +1,5 @@
 """Decides how long a call may take, and which of its failures are retried. Konductor's functions are idempotent."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Builds the TLS context that a client's connections share. If the user names a CA, only that one is trusted."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

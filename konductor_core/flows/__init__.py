@@ -7,8 +7,6 @@ upkeep that mostly the controller, the sidecar and local runs do.
 Modules are imported when they are first used, as in `flows.barriers.arrive`, because a program needs few of them.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 

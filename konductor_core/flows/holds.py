@@ -7,8 +7,6 @@ Redis ignores the conclusion if a pod has joined the hold in between.
 An *epoch* identifies one life of an object, from its creation or reset to the next.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from dataclasses import dataclass, field

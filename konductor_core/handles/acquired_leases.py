@@ -1,7 +1,5 @@
 """Remembers the leases that were acquired through one handle, so that `unlock()` finds the lease of `lock()`."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

@@ -7,8 +7,6 @@ So a block is identified by what calls `__enter__` and `__exit__`: the same `wit
 manager. If an end cannot be identified, the lease is released late.
 """
 
-from __future__ import annotations
-
 import threading
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -11,8 +11,6 @@ The holders and waiters of a pod that uses the objects of another namespace begi
 `@team-a/web-0`. `holder_in` adds that prefix.
 """
 
-from __future__ import annotations
-
 import os
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple

@@ -4,8 +4,6 @@
 which has no lease.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial, update_wrapper
 from typing import Any, cast

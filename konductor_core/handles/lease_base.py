@@ -3,8 +3,6 @@
 Work is *superseded* if it is skipped or cancelled in favour of other work, because of a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterable, Sequence

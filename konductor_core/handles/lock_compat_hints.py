@@ -3,8 +3,6 @@
 For example, `mutex.acquire()` raises an `AttributeError` that ends with "use lock()".
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput

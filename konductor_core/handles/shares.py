@@ -5,8 +5,6 @@ Redis would tell the other thread only at its next renewal, when a rival may hav
 `lost` on the other shares at once.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -3,8 +3,6 @@
 If such a caller then calls `wait`, the barrier's handle finds the arrival here, and makes it again.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

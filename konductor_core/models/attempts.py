@@ -4,8 +4,6 @@
 restore needs the attempts to count each piece of work once.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

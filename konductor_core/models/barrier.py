@@ -1,7 +1,5 @@
 """Barrier: its spec, its arrivals, its status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 

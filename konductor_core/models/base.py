@@ -7,8 +7,6 @@ In Python a field is `max_bypass_ms`, in milliseconds; in JSON it is `maxBypass`
 RFC 3339 text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields

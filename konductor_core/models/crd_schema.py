@@ -4,8 +4,6 @@ The API server refuses everything that the schema can express. Problems that onl
 condition `Ready`.
 """
 
-from __future__ import annotations
-
 from dataclasses import MISSING
 from typing import TYPE_CHECKING, Any, Final, cast, get_args
 

@@ -4,8 +4,6 @@ The size of a file does not bound its memory: `{},` has three bytes and takes se
 gigabytes. So the *values* are counted: each key, scalar, list and mapping, and for an alias all that it stands for.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

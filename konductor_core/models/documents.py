@@ -5,8 +5,6 @@ scans YAML as libyaml does, gives plain scalars the types of go-yaml 2, and conv
 date and a single `=` are text, `yes` and `on` are true, `0777` is octal, and every key is text.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -5,8 +5,6 @@ A *participant* is a Job, an index of a Job, or a pod without a Job.
 Work is *superseded* if it is skipped or cancelled in favour of other work, because of a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A *condition* requires a state of one object, such as `job/migrate=Complete`. Th
 conditions, so this module also parses their short form.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

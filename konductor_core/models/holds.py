@@ -3,8 +3,6 @@
 `lua/lib/hold_records.lua` keeps one record for each hold at an object, and docs/holds.md has its states.
 """
 
-from __future__ import annotations
-
 from dataclasses import astuple, dataclass, field, fields
 from typing import Literal, get_args
 

@@ -1,7 +1,5 @@
 """Lease: its spec and its status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 

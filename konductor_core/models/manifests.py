@@ -1,7 +1,5 @@
 """Reads the manifests of Konductor's objects from the files that users give to `kubectl apply` or `koncli apply`."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field

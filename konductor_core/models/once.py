@@ -1,7 +1,5 @@
 """Once: its spec and its status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal
 

@@ -1,7 +1,5 @@
 """The models of a pause, during which an object grants no permits, and of the pause of one slot."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, Self
 

@@ -1,7 +1,5 @@
 """Shared by the kinds that grant permits: holders, waiters, and specs with a fixed number of permits."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Final, Literal
 

@@ -1,7 +1,5 @@
 """The registry of kinds, with the classes of their specs and statuses."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.models.barrier import BarrierSpec, BarrierStatus

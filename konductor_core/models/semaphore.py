@@ -1,7 +1,5 @@
 """Semaphore: its spec and its status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar, Final, Literal, Self, cast
 

@@ -5,8 +5,6 @@ In Redis, a field has its name without underscores and `_ms`: `key_ttl_ms` is `k
 metadata can give it another name or format.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import MISSING, fields
 from functools import cache

@@ -5,8 +5,6 @@
 - `rollout.argoproj.io/api={.status.phase}=Healthy` is a `StatusField`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -6,8 +6,6 @@ outcomes count for a workload. Kubernetes deletes a record together with its own
 no status.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from konductor_core.values.identity import GROUP, VERSION

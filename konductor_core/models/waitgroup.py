@@ -1,7 +1,5 @@
 """WaitGroup: its spec, its members, its status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Literal
 

@@ -4,8 +4,6 @@ A template may use the variable `$(label:job-name)` although it has no such labe
 label to each pod. The check of templates must not report such a variable as lacking a value.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.kube_objects import JOB_INDEX

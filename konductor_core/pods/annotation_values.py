@@ -6,8 +6,6 @@ malformed value it raises `InvalidInput`, with the annotation and a remedy.
 A *target* is an object's name with an optional *key*, which picks one of its independent copies: `table/orders`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterator, Mapping
 from contextlib import contextmanager

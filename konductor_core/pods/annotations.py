@@ -3,8 +3,6 @@
 `docs/annotations.md` is generated from `Annotation`. `parsed_annotations.py` parses the values.
 """
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from typing import Final, Self

@@ -7,8 +7,6 @@ The app reads files such as `grants/mutex-db/token` in a volume. A pod without a
 files. For such a pod the controller writes annotations, which a downward API volume shows as the same files.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.values.identity import GROUP, ObjectRef

@@ -6,8 +6,6 @@ wait group. A *lease* is a granted lock or permit, and a *hold* is a lock that s
 object has an independent copy for each *key*. A pod's *run*, such as tonight's date, is the default key of its latches.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal
 

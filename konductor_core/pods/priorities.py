@@ -4,8 +4,6 @@ A priority overtakes only waiters that are younger than the lock's `maxBypass`. 
 default, so an urgent Job would stay behind them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.values.durations import MAX_BYPASS, to_text

@@ -3,8 +3,6 @@
 A pod *arrives* when a barrier or wait group counts it. `requested` is the pod's parsed annotations.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

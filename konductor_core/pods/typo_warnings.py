@@ -6,8 +6,6 @@ A *run* names one execution of a pipeline or one release. A pod with the annotat
 the keys of barriers and gates, of that same run.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ must not change the structure of its annotation: `a,b` in a key stays one key. S
 A *key* picks one of an object's independent copies. It follows the name: `table/$(label:customer)`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import timedelta

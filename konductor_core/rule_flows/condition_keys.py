@@ -6,8 +6,6 @@ A keyed barrier `loaded` has an independent copy for each key. For a pod with `k
 A `Flow` is a generator that yields calls to Redis. `ObjectKeys` are the Redis keys of one object or copy.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

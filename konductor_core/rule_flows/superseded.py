@@ -12,8 +12,6 @@ has a copy for each *key*, such as a pipeline's *run* `v2`. An `Attempt` is a po
 calls to Redis.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

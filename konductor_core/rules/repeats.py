@@ -7,8 +7,6 @@ further arrival. So the new Job gets the failed Job's *work*, the name that all 
 A *run* is one execution of a pipeline. Pods name theirs in the annotation `konductor.io/run`, such as tonight's date.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING

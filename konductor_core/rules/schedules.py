@@ -7,8 +7,6 @@ last night's Job of the CronJob `extract` has another name, but its work is that
 `metadata` is always the `metadata` of a Job, and `cron_job` a whole CronJob as the API returns it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final

@@ -5,8 +5,6 @@ is `<pid>-<start>-<machine>`. A later process with the same PID has another star
 and one process namespace, because only there can the end of a process be seen.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -8,8 +8,6 @@ The config file is TOML, `$KONDUCTOR_CONFIG` or else `~/.config/konductor/config
     min-replicas = 1
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol

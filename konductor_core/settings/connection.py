@@ -4,8 +4,6 @@ Variables stay as they were when the container started. The kubelet updates the 
 changes. By reading the files, a running program follows a new password, certificate or server.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ objects, all scripts under the command would share any other lock that they acqu
 objects that koncli holds under the name.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import InvalidInput, quoted

@@ -1,7 +1,5 @@
 """Logs of the programs that run in the cluster: one line a record, also where a message has text from users."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -9,8 +9,6 @@
 forms of redis-py, valkey-py and Celery are rewritten to these.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple

@@ -6,8 +6,6 @@ each client. A client that has provably ended gives way to one that resumes its 
 unless the setting `holder_takeover` is on.
 """
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ never ends would stop the server for all. Nor has it a command that shows keys, 
 others.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from konductor_core.storage import keys

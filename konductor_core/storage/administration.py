@@ -4,8 +4,6 @@ Managed Redis services often lack or deny these commands. The controller and `ko
 one with harmless arguments.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -5,8 +5,6 @@ still load them, and release its leases, after the package was upgraded or remov
 descriptor left.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from konductor_core.storage.library import NAME, OPERATIONS

@@ -197,8 +197,6 @@ An *epoch* identifies one life of an object, from its creation or reset to the n
 that the controller creates for an object made with koncli or Python.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.names import join_key

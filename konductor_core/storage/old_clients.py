@@ -9,8 +9,6 @@ two is no call.
 Does no I/O.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from konductor_core.storage.library import NAME

@@ -3,8 +3,6 @@
 The files in `lua/` use the names, such as GRANTED, and `make generate` replaces those with the values.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 __all__ = ["Code"]

@@ -3,8 +3,6 @@
 In Redis every amount is a number of permits. An RWMutex has a million, of which a reader takes one and a writer all.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from konductor_core.errors import InvalidInput, quoted

@@ -1,7 +1,5 @@
 """Kinds of the Kubernetes API as kubectl spells them: `NAME[.VERSION].GROUP`."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple, Self
 

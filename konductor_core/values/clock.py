@@ -4,8 +4,6 @@ Unlike `time.monotonic`, it also counts the time in which the machine sleeps. A 
 its holder must notice that when it wakes up.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from functools import partial

@@ -4,8 +4,6 @@ Kubernetes differs from Debian's cron, which libraries such as cronsim follow. I
 out, and starts twice at one that they repeat. A day field with a step, such as `*/2`, counts as restricted.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, time, timedelta
 from itertools import product

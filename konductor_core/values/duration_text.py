@@ -1,7 +1,5 @@
 """Parses durations as people write them: `1h30m`, `1h 30m`, `1d`, `30min`, `1 hour`, `PT1H`, `01:30:00`."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

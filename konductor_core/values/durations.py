@@ -3,8 +3,6 @@
 This module also has all default durations, in milliseconds.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from datetime import timedelta

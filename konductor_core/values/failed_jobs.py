@@ -4,8 +4,6 @@ Not every failed pod explains its Job's failure. If index 0 fails once and then 
 the oldest failed pod is that of index 0, and its log is of no use.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple

@@ -4,8 +4,6 @@ A *host* is a namespace that shares its locks, and its *guests* are the namespac
 holder from a guest is called `@<namespace>/<name>`, so that it differs from the host's own holder of that name.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -6,8 +6,6 @@ name says which: `job/train/1f0c2b9e` or `barrier/deployed/v2`.
 A *guest* is a namespace that uses the locks of another namespace.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final, NamedTuple
 

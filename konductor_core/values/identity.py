@@ -1,7 +1,5 @@
 """Defines Konductor's API group, its kinds, and `ObjectRef`, the reference to an object of any kind."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, NamedTuple, Self
 

@@ -5,8 +5,6 @@ living leases. So only the installation in the marker may destroy anything there
 installation.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 __all__ = ["FOREIGN_REDIS", "GUIDE", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "UNMARKED", "InstallationMarker"]

@@ -5,8 +5,6 @@ the library took it for a timeout of its own socket and retried, the program's e
 raise any class. So code that catches such a class calls `reraise_interruption` first, or uses `tolerate`.
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found,unused-ignore]  # `signal` takes far longer to list the handlers
 from types import FrameType
 from typing import Final

@@ -3,8 +3,6 @@
 A reader wraps an answer of the API, a manifest or a template, and copies nothing. An absent part reads as empty.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds a context of kubeconfig and its namespace, as kubectl does."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Checks the keys and values of labels by the rules of Kubernetes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

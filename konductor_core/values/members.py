@@ -3,8 +3,6 @@
 It also has what the webhook tells such a pod about its Job, in environment variables.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:

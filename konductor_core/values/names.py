@@ -6,8 +6,6 @@ Every name passes one of the `check_*` functions before it reaches Redis. Each r
 A *guest* is a namespace that uses the locks of another namespace.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -6,8 +6,6 @@ and the certificates of Memorystore lack them, and their users cannot replace th
 Kubernetes API does without the flag. The chain, the dates and the host name are still verified.
 """
 
-from __future__ import annotations
-
 import ssl
 from typing import Final
 

@@ -3,8 +3,6 @@
 A participant's arrival ID names its work, and not the pod. So all attempts at that work count once.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ Redis stores only the name of a holder or waiter. The controller notes a pod's w
 where that note is missing: without a controller, or for a pod without Konductor's annotations.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds out who this process is: its pod, namespace, holder name and arrival ID. Also makes IDs for its requests."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple

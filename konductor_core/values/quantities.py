@@ -3,8 +3,6 @@
 The kubernetes package has a parser, but is not installed with koncli or in users' pods.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ gets a warning and is accepted.
 Each function takes the text as it was written. A character that is escaped as `%XX` is never in doubt.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

@@ -1,7 +1,5 @@
 """The result of the work that a pod, a hold or a command has done. A lease is released whatever that result is."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 SUCCEEDED: Final = "succeeded"

@@ -3,8 +3,6 @@
 In a reference to the Jobs that a selector matches, the selector takes the place of the name: `[app=shop,tier=db]`.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final

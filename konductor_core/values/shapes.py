@@ -4,8 +4,6 @@ Each function returns the value of `key` in `parent`. If the value has another t
 message names the field by `path`, the place of `parent` in its document, such as `spec.`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the object that a user may have meant by a misspelt name or a wrong kind."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

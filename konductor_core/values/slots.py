@@ -1,7 +1,5 @@
 """Checks *slots*: the names that a semaphore may give its permits, such as `db-a` and `db-b`."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ That message is the end of what the container has printed, such as `error: barri
 pod's status, and is the only record of why the container has failed.
 """
 
-from __future__ import annotations
-
 import re
 
 __all__ = ["last_error", "object_in"]

@@ -1,7 +1,5 @@
 """Shortens the messages of other programs, such as the kubelet's."""
 
-from __future__ import annotations
-
 __all__ = ["shortened"]
 
 

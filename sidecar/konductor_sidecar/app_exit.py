@@ -4,8 +4,6 @@ With `early-release`, the *keeper* (Konductor's sidecar) then releases the pod's
 processes because the pod shares one process namespace.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from pathlib import Path

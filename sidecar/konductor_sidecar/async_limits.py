@@ -1,7 +1,5 @@
 """Timeouts for calls, for asyncio. `limits` has the same functions for threads."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any
 

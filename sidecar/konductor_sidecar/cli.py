@@ -4,8 +4,6 @@
 renews the pod's *leases*: its granted locks and permits. `main` answers the keeper's hooks.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from functools import partial

@@ -5,8 +5,6 @@ only once, at its first start. If the acquire container is stopped or killed mea
 never acquire or release for the pod at the same time.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -5,8 +5,6 @@ container withdraws them by removing it, so exactly one of the two succeeds. The
 exits, which it does successfully only after the keeper has taken the grants.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from typing import TYPE_CHECKING, Final

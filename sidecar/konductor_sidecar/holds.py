@@ -4,8 +4,6 @@ A *hold* is a lock that belongs to a whole Job or pipeline run, and that its pod
 the barrier opens or fails. A pod must not start the hold again after that.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

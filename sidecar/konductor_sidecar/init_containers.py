@@ -5,8 +5,6 @@ copy in the volume that the pod's containers share. The *keeper* is the sidecar 
 them. A *hold* is a lock that several pods keep between them, with `hold-until`.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial

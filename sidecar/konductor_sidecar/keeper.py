@@ -8,8 +8,6 @@ A lease that has expired by then is lost.
 With the API, `api.keeper` does this in asyncio.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Timeouts for calls, for threads. `async_limits` has the same functions for asyncio."""
 
-from __future__ import annotations
-
 import _thread
 from functools import partial
 from queue import SimpleQueue

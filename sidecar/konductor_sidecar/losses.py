@@ -1,7 +1,5 @@
 """What the keeper, the pod's sidecar, does at once when a lease is lost: it logs, and may signal the app."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The processes of other pods and of the node may be visible there too.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Cancellation of asyncio tasks."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -23,8 +23,6 @@ All users may read it, except leases.json and offer.json. The pod's own containe
 """
 # ruff: noqa: PTH102, PTH105, PTH107, PTH110, PTH118, PTH123 - pathlib is slow to import
 
-from __future__ import annotations
-
 import _thread
 import os
 import time

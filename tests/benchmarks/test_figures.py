@@ -1,7 +1,5 @@
 """The arithmetic that a benchmark's report stands on."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from typing import TYPE_CHECKING

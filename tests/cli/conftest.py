@@ -4,8 +4,6 @@ cli     runs koncli as the holder `host-1`, against the Valkey of the wheel, whi
 etl     the same on Redis and Valkey, one after the other
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import contextmanager
 from pathlib import Path

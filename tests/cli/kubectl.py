@@ -16,8 +16,6 @@ hangs                 while this exists, new connections are accepted, and nothi
 calls                 the arguments of each call
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """What `koncli doctor` finds, and which modules a start of koncli imports."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from typing import TYPE_CHECKING, Any

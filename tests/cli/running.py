@@ -1,7 +1,5 @@
 """`koncli` in processes: run to the end, or in the background."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """A terminal with an interactive shell on it, as a user has one: type, and look at what it shows."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

@@ -1,7 +1,5 @@
 """Without `--holder`, outside pods: each process that calls koncli holds for itself."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

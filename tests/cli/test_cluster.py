@@ -1,7 +1,5 @@
 """koncli outside a cluster, with a kubeconfig and without a Redis URL. `kubectl.py` stands in for kubectl."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

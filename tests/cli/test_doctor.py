@@ -1,7 +1,5 @@
 """`koncli doctor` tells healthy servers from those on which Konductor would not work, and says what to do."""
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

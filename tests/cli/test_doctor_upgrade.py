@@ -1,7 +1,5 @@
 """Before an upgrade, `koncli doctor` lists what the new defaults affect. `kubectl.py` stands in for kubectl."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

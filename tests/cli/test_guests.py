@@ -1,7 +1,5 @@
 """koncli in the pod `load` of `team-a`, with the objects of the shared namespace `etl`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

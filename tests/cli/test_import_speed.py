@@ -1,7 +1,5 @@
 """koncli starts in hundreds of init containers, so it imports few modules at its start."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

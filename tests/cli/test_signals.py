@@ -1,7 +1,5 @@
 """Signals and closed streams: a wait that is ended gives back its place, quietly."""
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

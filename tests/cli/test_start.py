@@ -1,7 +1,5 @@
 """Start of koncli: root options anywhere, only the modules it needs, fast, with completion and help."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

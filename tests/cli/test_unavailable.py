@@ -1,7 +1,5 @@
 """A Redis that can't be used: one clear line and exit code 5, or patience where a wait was asked for."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Tests of the controller."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """`konductor-controller` in a process of its own, on a stage's API and Redis or on those of a real cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

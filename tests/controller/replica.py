@@ -4,8 +4,6 @@ Its arguments are a URL and a TTL in seconds. It prints `ready`, `leads` and `st
 the monotonic time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

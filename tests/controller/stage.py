@@ -1,7 +1,5 @@
 """A controller under test, in the test's event loop, with an emulated Kubernetes API and a real Redis."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

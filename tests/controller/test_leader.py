@@ -1,7 +1,5 @@
 """One replica leads at a time, and another takes over when the leader is stopped or killed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The controller recovers from outages of the API and of Redis, failed calls and missed events."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The password of Redis is created once."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING

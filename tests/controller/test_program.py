@@ -1,7 +1,5 @@
 """`konductor-controller` as a process: errors, log, HTTP, signals."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

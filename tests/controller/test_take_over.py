@@ -1,7 +1,5 @@
 """A replica that takes over many objects is healthy while it works through them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import pytest

@@ -1,7 +1,5 @@
 """Two replicas that are active at the same time do the work of one."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

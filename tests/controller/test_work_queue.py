@@ -1,7 +1,5 @@
 """The work queue: due times, backoff, retries. Time passes only while the event loop would sleep."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

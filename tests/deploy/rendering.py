@@ -1,7 +1,5 @@
 """The chart and the base as documents, and what both are checked with."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from functools import cache

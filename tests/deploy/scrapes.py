@@ -3,8 +3,6 @@
 The replicas export their metrics with the code of the controller and the webhook, on a clock that the test moves.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Each alert fires in the incident that it is for, in time, and no other one does."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The chart says what it can be told, refuses the rest, and is kept with the code."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any

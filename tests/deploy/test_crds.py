@@ -1,7 +1,5 @@
 """The custom resource definitions keep to the rules for structural schemas, and explain themselves."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

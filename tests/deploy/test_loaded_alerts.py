@@ -1,7 +1,5 @@
 """The production checklist and the chart's notes say how Prometheus gets the alerts, and how to check that."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

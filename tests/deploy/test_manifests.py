@@ -1,7 +1,5 @@
 """Manifests of the chart and the base are valid, consistent, and meet the restricted pod security standard."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

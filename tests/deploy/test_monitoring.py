@@ -1,7 +1,5 @@
 """Alerts and dashboard ask for metrics that the programs have, in queries that Prometheus understands."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """RBAC grants exactly the access that the programs use."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

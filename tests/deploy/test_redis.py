@@ -1,7 +1,5 @@
 """The Redis of the chart, run from the very files that its pod gets."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import threading

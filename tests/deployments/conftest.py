@@ -4,8 +4,6 @@ made      makes a deployment of the test's own, running: `made(TlsServer, "redis
 cluster   three masters, shared by a module, on Redis and Valkey, one after the other
 """
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path

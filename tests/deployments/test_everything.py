@@ -1,7 +1,5 @@
 """Everything works on every deployment, from threads and tasks; `make test-deployments` runs all suites there."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Pods that use a shared namespace with the Redis users of their own, on one server and on a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Everything that the library can do, once: what must work on every deployment and for every user."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ number of lines. What differs in every run counts as equal to its like: moments,
 number of spaces between columns.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

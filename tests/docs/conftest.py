@@ -3,8 +3,6 @@
 pages    runs what a page shows, against a server of its own and in a folder that looks like a clone
 """
 
-from __future__ import annotations
-
 import io
 import os
 import shutil

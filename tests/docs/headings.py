@@ -1,7 +1,5 @@
 """The anchors of a page's headings."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

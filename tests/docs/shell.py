@@ -3,8 +3,6 @@
 `cmd &` runs in the background: what it prints at first is its output here, what it prints later is that of `wait`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,7 +1,5 @@
 """Every guarantee of docs/guarantees.md has tests in guarantees.toml, and docs/design.md has the timers of the code."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 

@@ -4,8 +4,6 @@ Its name on PyPI belongs to another project, and nothing is released yet: each c
 where Konductor itself was installed.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """docs/recipes/kustomize.md, built by the kustomize in kubectl."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import TYPE_CHECKING
 

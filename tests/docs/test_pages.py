@@ -1,7 +1,5 @@
 """Every command and every Python example on a page works as the page shows it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

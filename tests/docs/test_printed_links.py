@@ -1,7 +1,5 @@
 """Pages that the present code and the previous release name have what was promised, or a pointer to it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

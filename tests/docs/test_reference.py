@@ -1,7 +1,5 @@
 """docs/cli.md has every command, argument and option, and the examples of all commands work."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections import Counter

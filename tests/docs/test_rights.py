@@ -1,7 +1,5 @@
 """The rule for users in docs/redis.md is enough, and confines them."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Tables of the pages name what the code has, no less and no more."""
 
-from __future__ import annotations
-
 import re
 import threading
 from typing import TYPE_CHECKING

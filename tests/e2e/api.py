@@ -1,7 +1,5 @@
 """A client of the API server for thousands of requests, which would each cost a start of kubectl."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

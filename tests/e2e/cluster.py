@@ -1,7 +1,5 @@
 """A real cluster as these tests use it: kubectl, a namespace for each test, and pods that run koncli."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

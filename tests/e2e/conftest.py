@@ -6,8 +6,6 @@ They delete and restart parts of the cluster, so KUBECONFIG never chooses it. Ko
 namespace    an empty, labelled namespace of the test's own
 """
 
-from __future__ import annotations
-
 import os
 import sysconfig
 from pathlib import Path

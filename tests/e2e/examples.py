@@ -1,7 +1,5 @@
 """The examples as a real cluster can run them: with an image that is there, and their programs from a ConfigMap."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any, Final
 

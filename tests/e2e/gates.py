@@ -1,7 +1,5 @@
 """Gates, and the workloads that their conditions name."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.e2e.cluster import Document, pod

@@ -1,7 +1,5 @@
 """Changes to the installed chart, and outages of its controller."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Kills the leading controller, and waits for its successor's work."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.e2e.cluster import SYSTEM, Namespace

@@ -1,7 +1,5 @@
 """Konductor's resources as manifests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

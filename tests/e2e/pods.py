@@ -1,7 +1,5 @@
 """Pods and Jobs with annotations, and the wait for their end."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from konductor_core.pods.annotations import PREFIX

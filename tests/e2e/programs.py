@@ -1,7 +1,5 @@
 """Pods that run koncli or the library, and the statuses that they change."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from tests.e2e.cluster import PATIENCE, Document, Namespace

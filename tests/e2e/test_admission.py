@@ -1,7 +1,5 @@
 """Annotations on a real cluster: what kubectl says of them, and what pods do."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

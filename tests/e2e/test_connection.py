@@ -1,7 +1,5 @@
 """Pods that run follow when the connection to Redis changes."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

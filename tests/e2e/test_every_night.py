@@ -1,7 +1,5 @@
 """Real CronJobs: runs that overlap keep apart, and each pod belongs to the run of its Job."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

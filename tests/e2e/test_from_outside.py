@@ -1,7 +1,5 @@
 """koncli on a machine outside the cluster, with a kubeconfig and no variable of Konductor."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

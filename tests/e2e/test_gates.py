@@ -1,7 +1,5 @@
 """Gates on a real cluster: jobs, deployments, pods and other gates open them, and so does a hand."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

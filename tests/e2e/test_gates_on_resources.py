@@ -1,7 +1,5 @@
 """A migration waits for its database on a real cluster: a StatefulSet, its Service, and a custom resource."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """In the namespaces for which the webhook is not called, an admission policy refuses Konductor's annotations."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

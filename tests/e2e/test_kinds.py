@@ -1,7 +1,5 @@
 """Pod annotations for every kind of object, on a real cluster: waiting, holding, and losing a lease."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """People see the names of Jobs where a barrier counts uids, and which Job is missing."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from tests.e2e.cluster import lose_everything

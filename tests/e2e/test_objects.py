@@ -1,7 +1,5 @@
 """Barriers and semaphores on a real cluster, as kubectl shows and changes them."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

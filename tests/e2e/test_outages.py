@@ -1,7 +1,5 @@
 """Outages of one part of Konductor: the other parts keep working, and the part recovers."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import Any
 

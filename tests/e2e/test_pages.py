@@ -1,7 +1,5 @@
 """Cluster examples of the docs, run on a real cluster: the blocks that begin with "```console cluster"."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The pipeline of examples/ completes on a real cluster, written with koncli or with annotations."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

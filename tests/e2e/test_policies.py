@@ -1,7 +1,5 @@
 """Admission policies limit the accounts of the controller and the webhook to what their code does."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

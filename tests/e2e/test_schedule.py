@@ -1,7 +1,5 @@
 """Permits before nodes: a pod with `wait-mode: schedule` gets a node once it has what it acquires."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import subprocess

@@ -1,7 +1,5 @@
 """The API server accepts the chart's manifests with every set of values."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -3,8 +3,6 @@
 With the asyncio library a call returns an awaitable, and the act gets its result.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from pathlib import Path

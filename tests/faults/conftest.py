@@ -3,8 +3,6 @@
 KONDUCTOR_FAULT_SEED repeats a run; the seed is in the header of every run and in the output of a test that failed.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """One trial: a load under faults, its history as the server keeps it, and what the checkers say about both."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 import time

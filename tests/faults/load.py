@@ -5,8 +5,6 @@ some more: `arrives` and `waits` before a request is sent, `refused` when it end
 wait has a timeout, so that one that is stuck is seen: the client does not end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import threading

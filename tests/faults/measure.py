@@ -9,8 +9,6 @@ that takes some ms, or over loopback; a killed process leaves what it had handed
 loses power does not.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 import threading

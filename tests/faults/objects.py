@@ -1,7 +1,5 @@
 """Objects of a trial and their sizes, shared by the load and its judge."""
 
-from __future__ import annotations
-
 from konductor_core.values.amounts import MODE_PERMITS
 
 __all__ = ["BARRIER", "EXPECTED", "GROUP", "NAMESPACE", "ONCE", "PERMITS", "PERMITTED", "SEMAPHORE", "TALLY"]

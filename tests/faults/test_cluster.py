@@ -1,7 +1,5 @@
 """A cluster changes under load: a replica takes over, the slot moves to another master."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from pathlib import Path

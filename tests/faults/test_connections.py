@@ -1,7 +1,5 @@
 """Connections break in every way while clients hold, wait and arrive: every promise is kept, no client is stuck."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any
 

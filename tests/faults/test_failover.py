@@ -1,7 +1,5 @@
 """A real Sentinel promotes the replica while clients hold, wait and arrive: they find it, and tokens keep growing."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A gate is looked at, opened, closed and waited for while replies are lost and delayed and connections are cut."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Writes that asynchronous replication loses, and that waiting for a replica saves."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.faults.judge import say

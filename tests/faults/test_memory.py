@@ -1,7 +1,5 @@
 """The server's memory is full under load: refusals are clean, and what is held goes on, ends and is handed on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

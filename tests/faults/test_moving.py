@@ -1,7 +1,5 @@
 """The connection of containers changes while their programs run: other password, TLS, or another server."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import threading

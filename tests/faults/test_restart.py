@@ -1,7 +1,5 @@
 """The server is killed and started again while clients hold, wait and hand over."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any
 

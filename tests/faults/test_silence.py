@@ -1,7 +1,5 @@
 """Nothing is heard: a user without the channels, connections that are open and dead, clocks that jump."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ stage.result              what the flow returned; stage.error what it raised
 nearly(30)                a deadline that is the least bit earlier: see `reliable_until`
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 

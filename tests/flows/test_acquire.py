@@ -1,7 +1,5 @@
 """The protocol of acquire, without a server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The protocol of barriers, without a server."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.errors import BarrierFailed, NotFound, Replaced, Unavailable, WaitTimeout

@@ -1,7 +1,5 @@
 """The protocol of renewing and releasing, without a server."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """Blocking calls with a timeout, and the results that come too late."""
 
-from __future__ import annotations
-
 import threading
 from math import inf
 

@@ -1,7 +1,5 @@
 """These tests share the environment of tests/controller."""
 
-from __future__ import annotations
-
 from tests.controller.conftest import _no_pod
 
 __all__ = ["_no_pod"]

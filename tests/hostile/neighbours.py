@@ -1,7 +1,5 @@
 """Shows that a namespace still works beside a hostile one."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.values.identity import Kind

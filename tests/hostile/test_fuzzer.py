@@ -1,7 +1,5 @@
 """Random content under every key of one namespace, while the pipeline of another one runs."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Limits for what the controller writes and reads for one namespace: it is told, and the others go on."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

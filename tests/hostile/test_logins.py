@@ -1,7 +1,5 @@
 """Redis users of namespaces: they end with their namespace, and a new password stops no pod that runs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

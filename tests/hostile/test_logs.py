@@ -1,7 +1,5 @@
 """Text from users in logs and on the terminal: it begins no line of its own."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, NamedTuple
 

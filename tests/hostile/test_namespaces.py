@@ -1,7 +1,5 @@
 """Content that a user writes under the keys of a namespace: the controller goes on with all others."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

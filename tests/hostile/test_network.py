@@ -1,7 +1,5 @@
 """Pods of namespaces that do not use Konductor cannot reach Redis, and so cannot take its connections."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.controller.emulation.api import NAMESPACES, POLICIES

@@ -1,7 +1,5 @@
 """Reports that a pod forges about another pod of its namespace."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.flows.acquisition import leases

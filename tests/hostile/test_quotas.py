@@ -1,7 +1,5 @@
 """Quotas of Redis for one namespace: the controller disables its user, and the others go on."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from math import inf

@@ -1,7 +1,5 @@
 """Forged reviews from the pod network: the webhook asks for no password, so it bounds its work."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

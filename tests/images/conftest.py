@@ -1,7 +1,5 @@
 """The packages, built once for all tests of this folder."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

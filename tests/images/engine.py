@@ -1,7 +1,5 @@
 """Images as podman builds and runs them, with the limits that the webhook's containers have."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import tarfile

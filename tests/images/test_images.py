@@ -1,7 +1,5 @@
 """The images run confined as the webhook confines them, repeat bit by bit, and give their programs to any other."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor

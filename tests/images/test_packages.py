@@ -1,7 +1,5 @@
 """The wheel, the source distribution and the chart repeat byte for byte, and contain what is committed."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import subprocess

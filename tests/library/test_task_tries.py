@@ -1,7 +1,5 @@
 """Which leases the retry of an Airflow task releases. This needs no Airflow."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -6,8 +6,6 @@ namespaces  skips the test where the system forbids mounts
 mounts      arguments for a run, once with namespaces (skipped where the system forbids them), once without
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import tempfile

@@ -3,8 +3,6 @@
 `python -m tests.local.pipelines 200` compares so many. Several run at the same time, each with names of its own.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -1,7 +1,5 @@
 """Runs `koncli local run` in processes, builds manifests, and lists this machine's processes."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Manifests of teams that share the namespace `warehouse`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.local.running import konductor

@@ -3,8 +3,6 @@
 No step depends on time. The first stage waits for a file, and only the stages behind a broken one can time out.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener

@@ -1,7 +1,5 @@
 """A run leaves no process behind, however it ends."""
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

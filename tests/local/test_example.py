@@ -1,7 +1,5 @@
 """The ETL pipeline runs: the example, and the snippets of the document."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 import subprocess

@@ -1,7 +1,5 @@
 """A run's folder is deleted at its end, or by a later run if it was killed."""
 
-from __future__ import annotations
-
 import tempfile
 from typing import TYPE_CHECKING
 

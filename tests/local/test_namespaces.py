@@ -1,7 +1,5 @@
 """Local runs with several namespaces, of which one is shared."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """The pipelines of tests/pipelines run to their end, and their objects' histories show the promised order."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """The manifests of docs/recipes run to their end. Pods that other operators would create run as Jobs."""
 
-from __future__ import annotations
-
 import re
 import sys
 from types import ModuleType

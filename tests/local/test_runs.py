@@ -1,7 +1,5 @@
 """Whole runs of short programs through the installed koncli: order, restarts, Jobs, leases, exit codes."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Valid arguments for every function."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from konductor_core.flows.protocol.named_fields import to_words

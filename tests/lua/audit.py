@@ -1,7 +1,5 @@
 """Invariants of a namespace's raw keys: they hold after any sequence of operations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Any, cast
 

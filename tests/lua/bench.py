@@ -7,8 +7,6 @@ request.messages()                      what has woken it since
 request.kill()                          it takes no more messages, until it is sent again
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Reads what Lua 5.1 compiles a text to: the variables its functions change, and their length."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass, field
 from typing import Any, Final

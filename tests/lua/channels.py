@@ -1,7 +1,5 @@
 """Listens to the messages that functions publish."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

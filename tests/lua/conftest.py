@@ -1,7 +1,5 @@
 """The bench of the script tests, on fakeredis and on both real servers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import fakeredis

@@ -1,7 +1,5 @@
 """Many waiters from several namespaces."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.flows.acquisition.permits import AcquireRequest

@@ -1,7 +1,5 @@
 """Keyed objects of every kind."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.flows.reading import snapshots

@@ -1,7 +1,5 @@
 """Calls of the functions of barriers and gates."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.values.identity import Kind

@@ -5,8 +5,6 @@ seconds, and every move adds some milliseconds. An example that took longer than
 another one takes its place, and the test fails if too few were compared to their end.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from time import monotonic

@@ -1,7 +1,5 @@
 """The state machine that compares a semaphore with its model."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any

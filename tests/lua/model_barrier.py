@@ -3,8 +3,6 @@
 Time is `now`, in milliseconds, and only tests advance it. A deadline that has passed is noticed at the next operation.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from konductor_core.values.durations import MEMORY_TTL, WAITER_TTL

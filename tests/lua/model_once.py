@@ -1,7 +1,5 @@
 """Model of a once object in plain Python: one runner with a lease, one completion, a queue of waiters."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from konductor_core.values.durations import CLAIM_WINDOW

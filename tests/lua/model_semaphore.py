@@ -8,8 +8,6 @@ early, because they were gone and took no message. Once a grant has ended unconf
 were skipped in the queue: those that are gone, or have been silent for a claim window or more.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, MAX_BYPASS, MEMORY_TTL, PROBE_WINDOW, WAITER_TTL

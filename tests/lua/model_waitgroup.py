@@ -1,7 +1,5 @@
 """Model of a wait group in plain Python: the promises, without the way Redis keeps them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from konductor_core.values.durations import MEMORY_TTL, WAITER_TTL

@@ -1,7 +1,5 @@
 """The requests that the controller makes for unscheduled pods."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.flows.acquisition import parked

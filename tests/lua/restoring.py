@@ -1,7 +1,5 @@
 """Restores an object from its status."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.controller.objects.recovered_state import recover

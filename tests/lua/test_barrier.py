@@ -1,7 +1,5 @@
 """Barriers: distinct arrivals, quorum, deadlines, changes of the spec, epochs, waiters."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Waits that really block, in threads, on real servers and in real time: who is woken by what."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 

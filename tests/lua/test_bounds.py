@@ -1,7 +1,5 @@
 """Users may write anything under the keys of their namespace. No function may then occupy the server for long."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, cast
 

@@ -1,7 +1,5 @@
 """Grants to waiters that have ended: an untaken message shows it, and the permits go to the next waiter."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

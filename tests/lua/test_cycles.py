@@ -1,7 +1,5 @@
 """Cyclic barriers: each cycle opens once, and every waiter waits for the right one."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The life of a semaphore: define, resize, pause, owners, absent, reset, delete."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """A lease that is bound to a pod outlasts the deletion of its resource by a day, and a successor keeps it for good."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.flows.acquisition import binding

@@ -3,8 +3,6 @@
 A table is recognised by the name of its variable. Permits and latches share code, so their objects count as one table.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Leases without an end: only where something is known that ends them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Something else under a key of ours: an error, and nothing is written."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Gates: conditions and their verdicts, what a hand does, deadlines, epochs, waiters, and who asks for a look."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

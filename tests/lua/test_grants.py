@@ -1,7 +1,5 @@
 """Permits granted at once: amounts, tokens, ends, renewals and releases."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

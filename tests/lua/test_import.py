@@ -1,7 +1,5 @@
 """Bringing back what a server has lost: as it was last seen, and only where nothing is."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Keyed objects: each key has a state of its own under the object's spec, and is forgotten when it is unused."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

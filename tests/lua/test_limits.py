@@ -1,7 +1,5 @@
 """Redis at its limits: no memory left, a user without the channels, a server that restarts without the scripts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

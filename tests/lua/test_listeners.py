@@ -1,7 +1,5 @@
 """Names of the waiters that listen for an opening, and waits for objects that do not exist."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """A holder's report of a lost lease is added to the history, and changes nothing else."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

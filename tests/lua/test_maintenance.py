@@ -1,7 +1,5 @@
 """Scripts that only the controller runs: end the leases of deleted pods, and record reconciled objects."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Gates match the model: they open exactly when their conditions hold, in any order of events."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

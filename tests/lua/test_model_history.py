@@ -1,7 +1,5 @@
 """The load that is reconstructed from a semaphore's history is the one that its snapshots had."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

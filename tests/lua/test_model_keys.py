@@ -1,7 +1,5 @@
 """A key of a keyed semaphore does what the model of a semaphore does, which begins with the first use of the key."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Mutexes, leases and RWMutexes do what the model of permits does, with holders that never change their share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

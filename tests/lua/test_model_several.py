@@ -1,7 +1,5 @@
 """Requests for several objects, in random order: never too many, all or nothing, no idle object, a turn for all."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

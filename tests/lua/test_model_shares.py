@@ -1,7 +1,5 @@
 """Three namespaces under a cap, in random order: both limits hold, the sums are right, and each keeps its order."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

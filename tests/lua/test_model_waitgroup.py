@@ -1,7 +1,5 @@
 """Wait groups match the model under any sequence of operations."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

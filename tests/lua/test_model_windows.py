@@ -1,7 +1,5 @@
 """A semaphore with a window does what a list of starts does, with tries, cancellations and time in any order."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Arrivals keep their IDs and have names, and the pods that are known to come are missing until they have."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from typing import TYPE_CHECKING

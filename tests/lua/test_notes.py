@@ -1,7 +1,5 @@
 """Side effects of scripts: the history, the dirty set, the nudge, messages to broadcast waiters."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

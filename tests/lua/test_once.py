@@ -1,7 +1,5 @@
 """Once objects: one runner at a time and one completion, even if runners crash in between."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Parked requests: the controller asks in the names of unscheduled pods, and sends their heartbeats together."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

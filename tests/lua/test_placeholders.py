@@ -1,7 +1,5 @@
 """Placeholders keep the permits of running pods whose own leases could not be restored."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

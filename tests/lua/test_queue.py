@@ -1,7 +1,5 @@
 """Waiting for permits: order, ageing, no barging, claims, heartbeats, and who is woken for what."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

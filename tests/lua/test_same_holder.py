@@ -1,7 +1,5 @@
 """One holder asks again: the same lease, another amount, a second waiter, a request that is repeated or cancelled."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """One request for permits of several objects: all of them or none, in one order, without a deadlock."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

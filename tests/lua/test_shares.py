@@ -1,7 +1,5 @@
 """Guests, and the cap of each namespace. Holders like `@a/1` are of the namespace `a`, and others of the host."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

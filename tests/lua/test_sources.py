@@ -1,7 +1,5 @@
 """The library of Redis Functions: the headers of its files, its contents, and what no function may do."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Variables of a library survive a call: a failed one must not change what the next one does."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Waits for what opens: the history has them when they end, and followers are told when they begin too early."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest

@@ -1,7 +1,5 @@
 """Wait groups: members with and without names, rounds, refusals, epochs, waiters."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

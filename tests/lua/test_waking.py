@@ -1,7 +1,5 @@
 """Wake-ups of waiters: a script sends only those it needs. Each message costs its waiter a turn on the processor."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

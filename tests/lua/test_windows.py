@@ -1,7 +1,5 @@
 """Semaphores with a window: they limit how many requests start in any time of its length."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

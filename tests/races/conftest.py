@@ -3,8 +3,6 @@
 `place` is one such server after the other; `places` are both at once, for tests that mostly wait for time to pass.
 """
 
-from __future__ import annotations
-
 import math
 import tempfile
 import threading

@@ -1,7 +1,5 @@
 """Events made by hand, for the tests of the checker."""
 
-from __future__ import annotations
-
 from tests.support.history import Event
 
 

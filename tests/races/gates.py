@@ -1,7 +1,5 @@
 """Gate jobs of worker processes: evaluate conditions, wait, open and close manually."""
 
-from __future__ import annotations
-
 import random
 import threading
 from time import monotonic

@@ -1,7 +1,5 @@
 """Jobs of worker processes. A job gets a `Link` to its test and reports there, with times of the monotonic clock."""
 
-from __future__ import annotations
-
 import json
 import random
 import select

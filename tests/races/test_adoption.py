@@ -1,7 +1,5 @@
 """Leases that pass from one process to another, and leases of several objects at once."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import TYPE_CHECKING

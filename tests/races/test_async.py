@@ -1,7 +1,5 @@
 """The same promises for tasks of one event loop: leases, cancellation at any moment, closing."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import random

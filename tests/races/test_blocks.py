@@ -1,7 +1,5 @@
 """Leases held around functions, generators and blocks: for as long as the body runs, however it ends."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import pickle

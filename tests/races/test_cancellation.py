@@ -1,7 +1,5 @@
 """A cancelled task ends, at any point of its exchange with Redis."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from typing import TYPE_CHECKING

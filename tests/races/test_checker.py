@@ -1,7 +1,5 @@
 """The checkers accept a good history, and catch every kind of bad one."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.races.events import created, ended, granted, queued, released

@@ -1,7 +1,5 @@
 """The checkers catch what must never happen to an RWMutex, to what is done once, and to a wait group."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS

@@ -1,7 +1,5 @@
 """Callers that begin before their grant is confirmed."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import threading

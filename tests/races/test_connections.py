@@ -1,7 +1,5 @@
 """One library object in many threads: what it keeps open, what it closes, and when."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -1,7 +1,5 @@
 """Passwords change while clients run: each new connection begins with the present one."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Holders and waiters that are killed or stopped: who gets their permits, when, and what the stopped then believe."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.support.checker import LATE_MS, Rules, check_permits

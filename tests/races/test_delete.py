@@ -1,7 +1,5 @@
 """Deleting an object that is in full use leaves nothing that would stay."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.races.conftest import NAMESPACE

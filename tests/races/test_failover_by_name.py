@@ -1,7 +1,5 @@
 """A name leads to another master: clients whose connections still lead to the former one leave it by themselves."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Ctrl-C at any moment: nothing stays queued or held, and no reply answers another's question."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """Leadership by a lease object: one serves at a time, and hears of a loss before its lease is over."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

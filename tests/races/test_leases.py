@@ -1,7 +1,5 @@
 """Leases of the library: renewed, lost, released, shared between threads, and inherited by forked processes."""
 
-from __future__ import annotations
-
 import _thread
 import math
 import os

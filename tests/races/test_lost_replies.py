@@ -1,7 +1,5 @@
 """A reply that is lost after its request was executed: the retry answers the same, and nothing counts twice."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

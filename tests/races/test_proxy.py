@@ -1,7 +1,5 @@
 """The proxy does to connections what the tests that use it rely on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Fifty processes arrive at a barrier, some of them killed and started again, and twenty wait."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import threading

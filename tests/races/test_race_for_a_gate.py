@@ -1,7 +1,5 @@
 """Several look at a gate at once, some of them killed and stopped, while what it waits for comes true in any order."""
 
-from __future__ import annotations
-
 import random
 import threading
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Sixteen processes want to do something once; runners are killed, fail and hang, and one completes."""
 
-from __future__ import annotations
-
 import random
 import threading
 from typing import TYPE_CHECKING

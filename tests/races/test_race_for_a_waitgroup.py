@@ -1,7 +1,5 @@
 """Forty processes take part in a wait group, some of them killed and started again, and ten wait."""
 
-from __future__ import annotations
-
 import random
 import threading
 from typing import TYPE_CHECKING

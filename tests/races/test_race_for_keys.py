@@ -1,7 +1,5 @@
 """Processes race for the keys of a mutex while some of them are killed, and unused keys vanish without a trace."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Processes race for a mutex, a lease and an RWMutex while some of them are killed; no waiter starves."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import threading

@@ -1,7 +1,5 @@
 """Forty processes race for seven permits while some of them are killed."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import time

@@ -1,7 +1,5 @@
 """Forty processes ask for random ones of six objects in random order, and some of them are killed."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

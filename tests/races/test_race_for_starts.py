@@ -3,8 +3,6 @@
 `KONDUCTOR_STARTS=100000` makes it a long race.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections import deque

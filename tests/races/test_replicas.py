@@ -1,7 +1,5 @@
 """With MIN_REPLICAS, no write is reported as done before enough replicas acknowledge it, even if it is repeated."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The machine sleeps over a lease: the boot clock goes on, timers and the monotonic clock stand still."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """A Redis that is there and says nothing: deadlines hold all the same."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

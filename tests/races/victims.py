@@ -1,7 +1,5 @@
 """Chooses the racer that a test kills."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.support.servers import until

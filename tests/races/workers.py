@@ -1,7 +1,5 @@
 """Worker processes of a test: started, told what to do, listened to, stopped, killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -5,8 +5,6 @@ worker connects to the socket that the command line names, says its process id, 
 process, and this process ends with its input.
 """
 
-from __future__ import annotations
-
 import ctypes
 import faulthandler
 import importlib

@@ -1,7 +1,5 @@
 """The app in the trials' pods. It runs until the test gives it an exit code, so no trial depends on speed."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

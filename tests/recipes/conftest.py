@@ -9,8 +9,6 @@ k            a client of a server without a cluster; the test's programs connect
 CI runs the tests that are marked `core`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

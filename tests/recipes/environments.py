@@ -3,8 +3,6 @@
 Tests install nothing, because they may run in a cluster's network, which has no route out.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.docs.blocks import ROOT

@@ -1,7 +1,5 @@
 """The blocks of a recipe's page, and the changes that a trial makes to them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

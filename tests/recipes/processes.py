@@ -1,7 +1,5 @@
 """A tool's processes on this machine, and the function `shop.load_orders` that the Python recipes call."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

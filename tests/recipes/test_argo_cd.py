@@ -1,7 +1,5 @@
 """docs/recipes/argo-cd.md. The test plays Argo CD: it recreates the hook, and runs the page's health check on it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.controller.objects.argo_cd import health

@@ -1,7 +1,5 @@
 """docs/recipes/argo-workflows.md. The test plays Argo: it fills in the parameter, and creates a pod for each try."""
 
-from __future__ import annotations
-
 from tests.recipes.apps import CONTAINER, App, Apps, bare_pod, runnable
 
 MONDAY, TUESDAY = "2025-01-06", "2025-01-07"

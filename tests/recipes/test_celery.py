@@ -1,7 +1,5 @@
 """docs/recipes/celery.md, with a worker of two forked processes and a semaphore of one permit."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """docs/recipes/dagster.md, with `dagster asset materialize`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from subprocess import Popen

@@ -1,7 +1,5 @@
 """docs/recipes/helm-hooks.md, with Helm."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """docs/recipes/kueue-jobset.md. The test plays JobSet, which creates labelled Jobs, and Kueue, which suspends them."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

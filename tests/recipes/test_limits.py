@@ -1,7 +1,5 @@
 """The recipes that only limit concurrency: fair shares, and Spark, whose driver pod the test creates."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

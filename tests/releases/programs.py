@@ -1,7 +1,5 @@
 """Programs of an earlier release beside those of the present one."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The previous release next to the present version, on one Redis, as docs/upgrades.md describes it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The webhook and the sidecar's image may differ by one release: a pod can name its image, and a rollback keeps it."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

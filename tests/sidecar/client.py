@@ -1,7 +1,5 @@
 """A client of the local API that holds every request and every reply to the API's description."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

@@ -4,8 +4,6 @@ pod          the containers of a pod, on the Valkey of the wheel
 fragile      the same on a server of the test's own, `fragile_server`, to stop and to kill
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`konductor-sidecar` in processes, as the containers of one pod run it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

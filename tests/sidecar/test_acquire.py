@@ -1,7 +1,5 @@
 """The acquire container: its grants in the volume, and the state of Redis after an error."""
 
-from __future__ import annotations
-
 import os
 import signal
 import stat

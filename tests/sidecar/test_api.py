@@ -1,7 +1,5 @@
 """The local API: its verbs, errors and limits, and the leases after the end of a pod."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

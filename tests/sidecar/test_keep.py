@@ -1,7 +1,5 @@
 """The keeper: takes over, renews, loses and releases leases, in all states of its pod and of Redis."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

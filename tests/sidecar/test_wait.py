@@ -1,7 +1,5 @@
 """The containers that wait and arrive."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -5,8 +5,6 @@ ca.certificate                     # what a client trusts
 ca.issue("server", "localhost", "127.0.0.1")   # a Pair of files
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

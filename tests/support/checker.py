@@ -14,8 +14,6 @@ holds and who waits, and collects what breaks a promise:
 `tests/support/checker_clients.py` judges what clients believed, and barriers.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -11,8 +11,6 @@ of one machine share:
     {"t": 12.6, "op": "opened",  "cycle": 1}
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

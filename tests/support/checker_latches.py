@@ -11,8 +11,6 @@ Beside the lines of those, clients write, with the name of the member or the num
     {"t": 12.5, "op": "passed",    "asked": 12.1}                                 a wait for a gate has ended
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from itertools import pairwise

@@ -3,8 +3,6 @@
 `check_permits`, with `Rules.several`, judges each object by itself. This one sees what no history shows alone.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -9,8 +9,6 @@ The first two have `now_ms()`, the server's time, and `advance(ms)`. A real serv
 that wants to be just before or just after a moment keeps a distance of a second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING, Any, Final, Protocol

@@ -1,7 +1,5 @@
 """A cluster of several masters: private, built by hand, and used like one `Server`."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from contextlib import ExitStack, contextmanager

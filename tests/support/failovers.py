@@ -1,7 +1,5 @@
 """A master and its replica behind one name, as a managed Redis has them: in a failover, only new connections follow."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path

@@ -4,8 +4,6 @@ Importing takes ten times as long as most commands. A fork is a real process, wi
 Tests of the start itself ask for a `cold` one: the installed program in a new interpreter.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

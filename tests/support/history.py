@@ -4,8 +4,6 @@ The stream of an object keeps the last 500 events or so, so that a `Recorder` ha
 the number of events it read with the number that the server says it has added: a history with a gap proves nothing.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from dataclasses import dataclass

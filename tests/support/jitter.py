@@ -9,8 +9,6 @@ a seed repeats a failure often, but not always.
 `python -m tests.support.jitter SEED ARGUMENTS` runs `konductor-controller` with such delays.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sys

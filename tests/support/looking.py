@@ -1,7 +1,5 @@
 """Stand-in for the controller that evaluates gates: reports the state of Jobs, and stores the verdict."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.conditions.evaluate import judge, references

@@ -4,8 +4,6 @@ Lacking a program skips a test at home, and fails it where CI=true. The last lin
 what would bring it: "skipped tests: 812 need redis-server (apt-get install redis-server)".
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

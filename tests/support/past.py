@@ -1,7 +1,5 @@
 """The past of a namespace, as the page in the browser reads and tells it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -7,8 +7,6 @@ with Proxy(server) as proxy:
 Bytes are matched as they come: a client that sends one request at a time, as ours do, sends it in one piece.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """A master, replicas and a Sentinel: private, and used like one `Server`."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from contextlib import ExitStack

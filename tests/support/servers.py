@@ -5,8 +5,6 @@ with Server("redis", directory) as server:
     server.pause(); server.resume(); server.kill(); server.start()
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -3,8 +3,6 @@
 told("c", mutex("m", "b", "c"), mutex("n", "a", "b"))    explain c, where b holds m and waits for n, which a holds
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, cast
 
 from konductor_core.explain.live.explanation import Explanation, explain

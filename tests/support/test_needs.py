@@ -1,7 +1,5 @@
 """Missing programs are reported once, with the command that installs them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support import needs

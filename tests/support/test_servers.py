@@ -1,7 +1,5 @@
 """The test servers work as the other tests need them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

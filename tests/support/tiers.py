@@ -4,8 +4,6 @@ A test that starts a server or a process is extended, and so is every test of th
 of the Lua functions, and those with the marker `smoke`. `--tier` selects one tier; without it both run.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

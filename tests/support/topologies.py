@@ -6,8 +6,6 @@ KONDUCTOR_TEST_DEPLOYMENT chooses what the fixtures `server`, `url` and `client`
     client(**options)   redis-py's client for the tests themselves, which may do anything
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Any, Final, Self
 

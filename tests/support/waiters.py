@@ -1,7 +1,5 @@
 """Many waiters in one client, as threads or as tasks, for tests that treat both alike."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor

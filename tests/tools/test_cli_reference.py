@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import click
 
 from tools.cli_reference import reference

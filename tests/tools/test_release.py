@@ -1,7 +1,5 @@
 """`make release` in a clone: it writes the version everywhere and tags, or changes nothing and says why."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

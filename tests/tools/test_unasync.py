@@ -1,7 +1,5 @@
 """The modules for threads, made from those for asyncio."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The workflows of the forge: valid, with least rights, and the shell of a release does what it should."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

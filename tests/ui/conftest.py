@@ -7,8 +7,6 @@ page      a page of it
 faults    the errors so far: a test removes those that it expects
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit

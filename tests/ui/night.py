@@ -1,7 +1,5 @@
 """A night of the ETL pipeline on which much is stuck: for tests of whole pages, and for the pictures of the docs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.maintenance import pod_arrivals

@@ -1,7 +1,5 @@
 """The state behind a page, and what serving it costs Redis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from koncli.ui.state import State

@@ -1,7 +1,5 @@
 """The pages of a real Redis, rendered in the test's own process and without a browser."""
 
-from __future__ import annotations
-
 import html
 import re
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`koncli ui` as a process, and requests that wait without a process of their own."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs, urlsplit

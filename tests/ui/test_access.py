@@ -1,7 +1,5 @@
 """The page is for one user of this machine, and shows what the user's Redis user may read."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

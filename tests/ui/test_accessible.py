@@ -1,7 +1,5 @@
 """Every page can be read and used by everybody: with a keyboard, a screen reader, on a phone, in light and dark."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import TYPE_CHECKING, Any, Final, Literal
 

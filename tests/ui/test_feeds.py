@@ -1,7 +1,5 @@
 """The feed of a namespace follows Redis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

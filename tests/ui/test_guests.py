@@ -1,7 +1,5 @@
 """The pages of a shared namespace."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING

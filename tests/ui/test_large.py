@@ -1,7 +1,5 @@
 """A namespace with thousands of objects: the page stays usable, and costs Redis next to nothing."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

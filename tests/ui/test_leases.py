@@ -1,7 +1,5 @@
 """The timeline of leases on an object's page."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.ui.serving import expect, serve

@@ -1,7 +1,5 @@
 """The page follows what happens, and keeps what its user does there."""
 
-from __future__ import annotations
-
 import re
 import signal
 from typing import TYPE_CHECKING

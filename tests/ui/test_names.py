@@ -1,7 +1,5 @@
 """Names from users are text on every page, and lead to the page that they name."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode, urlsplit

@@ -1,7 +1,5 @@
 """The page tells the past: earlier runs, pods that have ended, and the load of a semaphore."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`koncli local run --ui` shows a pipeline from the first pod to the end, and answers questions afterwards."""
 
-from __future__ import annotations
-
 import re
 import signal
 from pathlib import Path

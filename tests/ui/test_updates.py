@@ -1,7 +1,5 @@
 """An update of a page leaves the user's folds, focus and selection on the things that they were on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The views of the page in the browser, without a server: links, filters and the graph."""
 
-from __future__ import annotations
-
 import random
 import re
 import sys

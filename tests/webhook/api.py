@@ -1,7 +1,5 @@
 """A Kubernetes API emulated by kmock, with the webhook's configurations and with conflicts of stale writes."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 from contextlib import AsyncExitStack, asynccontextmanager

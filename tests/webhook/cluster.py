@@ -1,7 +1,5 @@
 """A webhook that reads objects, limits and quotas from the emulated API."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final
 

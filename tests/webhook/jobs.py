@@ -1,7 +1,5 @@
 """Jobs and CronJobs on the emulated API, and their pods."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import kmock

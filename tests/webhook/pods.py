@@ -1,7 +1,5 @@
 """Pods as the API server sends them, short to write, and what to look at in the injected ones."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The webhook's servers on free ports, and a client as strict as the API server."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -1,7 +1,5 @@
 """Repeated injection of a pod that other webhooks and the API server have changed since."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The webhook configurations: fail closed for annotated pods, ignore failures for all other requests."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.models import SPECS

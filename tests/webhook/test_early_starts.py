@@ -1,7 +1,5 @@
 """The webhook refuses the change after which a CronJob would start early in its second run, and no other change."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """What kubectl shows of the things that a new user is likely to write, for pod templates and for pods."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

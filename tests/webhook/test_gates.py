@@ -1,7 +1,5 @@
 """A change that adds a dependency cycle of Gates is refused, if the API answers in time."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Pods in, pods out: what each annotation adds, and where."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Lookups of a pod's Job, once for each Job."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Certificates change under load without failed requests."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

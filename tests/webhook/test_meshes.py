@@ -1,7 +1,5 @@
 """Pods in service meshes: Konductor's containers run while Redis can be reached, or the author is warned."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

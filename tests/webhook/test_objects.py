@@ -1,7 +1,5 @@
 """Validation of Konductor's objects beyond their schemas, and warnings about changes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

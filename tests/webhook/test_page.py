@@ -1,7 +1,5 @@
 """The page about injection shows what injection does."""
 
-from __future__ import annotations
-
 import re
 
 import yaml

@@ -1,7 +1,5 @@
 """Patches turn the original pod into the injected one."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

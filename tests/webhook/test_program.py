@@ -1,7 +1,5 @@
 """`konductor-webhook` as a process: invalid options, and shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Random pods: a refusal or a pod that the API server takes, and never a changed container of the user's."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Added containers and the pod's quality of service class."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reviews consider the namespace: objects that a template names, and limits for containers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The certificate that all replicas share: agreed on in one Secret, published, and loaded without a break."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Reviews over TLS, as the API server sends them and as others might."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """Pod templates: errors are refused when a workload is applied, before its pods are created."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

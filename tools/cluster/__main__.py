@@ -1,7 +1,5 @@
 """Run tests/e2e on the cluster of a named context, or on a throwaway one: kind where Docker runs, else a local node."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -1,7 +1,5 @@
 """The clusters that the tests can run on. Each yields the words that run a command with its kubeconfig."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

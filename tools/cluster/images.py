@@ -1,7 +1,5 @@
 """The images that a test cluster gets: Konductor's own, and one for the pods of the tests."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final
 

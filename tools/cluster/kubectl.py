@@ -4,8 +4,6 @@ The tests also run the manual's commands in shells, and compare what those print
 path. It adds kubectl's own defaults to its arguments, and runs the real kubectl in its place.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

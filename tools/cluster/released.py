@@ -1,7 +1,5 @@
 """The images of an earlier release, built from its own commit, for the test of an upgrade."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tomllib

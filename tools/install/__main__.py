@@ -1,7 +1,5 @@
 """The steps of `make deploy`: check the cluster, build and push the images, and install the chart."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """What Konductor's pods say about a failed installation. Pure."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from koncli.doctor.redis_pods import missing_image, stuck_redis

@@ -1,7 +1,5 @@
 """Which processor `make deploy` builds for. Pure."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The chart's values, and the variables of the controller and the webhook."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The Python API: the signatures and docstrings of all public names."""
 
-from __future__ import annotations
-
 import re
 from importlib import import_module
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Parts of generated pages."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The metrics of the controller and the webhook, with the help texts that Prometheus gets."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.controller.observability.monitoring import Metrics as ControllerMetrics

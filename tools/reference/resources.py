@@ -1,7 +1,5 @@
 """The fields of the custom resources: as a page, and as JSON schemas for editors and kubeconform."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """MkDocs hooks that build the site from the pages as they are in the repository, with its layout and links."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from pathlib import Path

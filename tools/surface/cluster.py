@@ -1,7 +1,5 @@
 """Entries of what a cluster offers: annotations, injected variables, routes, chart values, CRD fields and metrics."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any

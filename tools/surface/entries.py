@@ -1,7 +1,5 @@
 """The list of entries as a file: one line for each subject, `subject: item item …`."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path

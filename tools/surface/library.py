@@ -3,8 +3,6 @@
 A parameter is `name`, `0:name` if it may be given by position, and ends with `!` if it has no default.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Final, cast
 

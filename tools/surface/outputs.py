@@ -1,7 +1,5 @@
 """Entries of what koncli answers: the exit code and the JSON keys of each command of a script, on a real server."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

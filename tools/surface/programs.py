@@ -1,7 +1,5 @@
 """Entries of the programs: commands, flags and variables."""
 
-from __future__ import annotations
-
 import tomllib
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Every call of kubectl gets a kubeconfig that has only that cluster. The caller's kubeconfig is never written.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import subprocess

@@ -3,8 +3,6 @@
 `koncli local run` uses the same functions as the webhook's server, so that each check applies to local runs, too.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput

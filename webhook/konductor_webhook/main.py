@@ -1,7 +1,5 @@
 """The `konductor-webhook` program: its options, exit codes and error lines."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

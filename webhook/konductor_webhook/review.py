@@ -1,7 +1,5 @@
 """The wire format of admission: parses and writes AdmissionReview v1, and computes the JSON Patch (RFC 6902)."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Shared code of the pipeline's three programs: files of JSON lines, a slow source, errors without a traceback."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

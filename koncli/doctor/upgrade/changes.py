@@ -1,7 +1,5 @@
 """The defaults that this release changes, each with its remedy. They follow the upgrade steps of the changelog."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads what an upgrade can affect from the cluster, with a number of kubectl calls that does not grow with it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

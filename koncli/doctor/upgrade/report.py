@@ -1,7 +1,5 @@
 """Decides whether an upgrade lies ahead, and collects and prints what its new defaults affect."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from koncli.doctor.findings import Finding, doubtful, good, hidden

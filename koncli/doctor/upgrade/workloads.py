@@ -1,7 +1,5 @@
 """Finds the workloads that the new defaults affect. Does no I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from koncli.doctor.upgrade.changes import Affected, Change

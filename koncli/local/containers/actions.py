@@ -3,8 +3,6 @@
 Performing an action returns the reason of its failure, or an empty string for success.
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import os

@@ -16,8 +16,6 @@ The host's directories stay unchanged: the container's root is a small tmpfs tha
 # ruff: noqa: PTH102, PTH103, PTH110, PTH112, PTH115, PTH118, PTH120, PTH123, PTH211, S302
 # pathlib and json take longer to import than the work here; the marshalled spec comes from our own parent
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import marshal

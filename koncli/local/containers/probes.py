@@ -4,8 +4,6 @@ Unlike the kubelet, we try startup and readiness probes after short pauses at fi
 one second would hold up the run for a whole `periodSeconds`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass

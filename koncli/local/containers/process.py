@@ -5,8 +5,6 @@ up Linux namespaces, starts the program, and kills every descendant at the end. 
 *control pipe* from the runner closes, so no process is left however the runner ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import marshal

@@ -3,8 +3,6 @@
 For example, an init container that loops on `nslookup db` would wait for ever without the `nslookup` from here.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 

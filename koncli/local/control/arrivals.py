@@ -8,8 +8,6 @@ Making a roster takes time for each pod of the object. So at an object with many
 successes are sent together. A failure and the end of the last Job are sent at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The controller's rules read such API objects (*bodies*), so a local run can apply the same rules.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any, Final
 

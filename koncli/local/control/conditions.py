@@ -4,8 +4,6 @@ In a cluster, the controller must remember Jobs that were deleted. A local run d
 records.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

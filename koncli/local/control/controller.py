@@ -5,8 +5,6 @@ releases its leases when it has ended. It also *arrives* for the pod: it has the
 groups. The *keeper* is the sidecar that renews a pod's leases.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

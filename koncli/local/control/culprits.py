@@ -4,8 +4,6 @@ The workload that fails first need not be the cause. If one index of `extract` h
 barrier while the other indexes still run, `load` has only waited.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

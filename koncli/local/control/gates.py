@@ -3,8 +3,6 @@
 A *keyed* Gate has an independent copy for each *key*, such as a date. Each copy is evaluated by itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -4,8 +4,6 @@ Such a namespace is a *guest*, and the namespace with the locks is its *host*. R
 that the host's Namespace document lists. `koncli explain`, `top` and the web UI look for a guest's waits in its hosts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import defaultdict

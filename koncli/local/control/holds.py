@@ -5,8 +5,6 @@ ends or a barrier opens. A pod must give up its locks if `onConflict: Replace` o
 cannot start within its `start-timeout`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ A pod's program may have acquired any object. To read all objects after each pod
 that Redis lists in its *dirty set* of changed objects, and those at which the pod was seen before.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -4,8 +4,6 @@ It creates them, follows their statuses, releases the *leases* (granted locks an
 them after the run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

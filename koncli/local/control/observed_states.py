@@ -9,8 +9,6 @@ changes, so that the end of one Job does not cost a look at all waiting pods.
 The `run` annotation means another kind of run: it names one execution of a pipeline, such as tonight's.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from dataclasses import replace

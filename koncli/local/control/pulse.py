@@ -4,8 +4,6 @@ After a gap in the pulse, Redis gives pods time to renew their locks. Without it
 longer than a lock's TTL would cost a healthy pod its lock, and so get the pod stopped.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING

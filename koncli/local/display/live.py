@@ -3,8 +3,6 @@
 The *objects* are the run's resources of Konductor's kinds, such as a Mutex.
 """
 
-from __future__ import annotations
-
 import errno
 import math
 import re

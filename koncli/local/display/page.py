@@ -1,7 +1,5 @@
 """Serves the web page that shows a local run in the browser, for `koncli local run --ui`."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 For example, two Jobs each hold the mutex that the other one needs. The run would otherwise just fall silent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING, Final

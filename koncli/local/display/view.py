@@ -6,8 +6,6 @@ last. It has a bar for each pod, which shows how long the pod waited and how lon
 On a terminal, `live.py` adds a table below the lines.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from collections import Counter

@@ -4,8 +4,6 @@ The result is then adapted to local processes. The *keeper* is the injected side
 *leases*: its granted locks and permits. The *runner* is the process of `koncli local run`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final

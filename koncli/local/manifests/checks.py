@@ -3,8 +3,6 @@
 To *refuse* is to record in `refusals` why the manifests cannot run. All reasons are reported together later.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

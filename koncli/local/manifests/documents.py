@@ -8,8 +8,6 @@ A *body* is the parsed YAML of one document. For messages, its *place* is `file:
 `file:line: Kind name`, and a *path* names a field, such as `spec.template`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

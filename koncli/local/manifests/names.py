@@ -3,8 +3,6 @@
 All pods of a local run listen on this machine's network.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

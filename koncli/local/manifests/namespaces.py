@@ -1,7 +1,5 @@
 """Decides which Kubernetes namespace each document of a local run is in, and how the output tells them apart."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

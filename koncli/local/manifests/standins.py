@@ -4,8 +4,6 @@ A local run pulls no images, so each container needs a program of this machine. 
 `--path`, `--command`, `--secret` and `--configmap`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ Where Linux namespaces are allowed, the volumes are mounted. Elsewhere, each mou
 directory in the container's command, args, env and working directory.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass, field

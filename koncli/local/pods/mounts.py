@@ -1,7 +1,5 @@
 """Parses the volumes of a pod and their mounts for a local run. `volumes.py` creates the directories."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from dataclasses import dataclass

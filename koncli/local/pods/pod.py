@@ -12,8 +12,6 @@ A pod can be ended early in four ways:
 - `kill`: the runner ends it without grace.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

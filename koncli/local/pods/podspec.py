@@ -4,8 +4,6 @@ A refused field does not raise: it is recorded as a reason why the manifests can
 has a note about the `_IGNORED` fields that are set, and none about the `_SILENT` ones.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 Variables and the files of volumes use the same references.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

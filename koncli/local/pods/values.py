@@ -1,7 +1,5 @@
 """Computes the values of a local pod's variables and files: from the downward API, ConfigMaps and Secrets."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

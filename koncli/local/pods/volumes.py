@@ -4,8 +4,6 @@ On a machine that allows no mounts, `Rewriter` replaces a mount path such as `/d
 container's command line and variables.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

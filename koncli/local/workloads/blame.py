@@ -1,7 +1,5 @@
 """Picks the pod that explains the failure of a local run's Job, by the rule that `koncli explain` has in a cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from koncli.local.pods.pod import FAILED

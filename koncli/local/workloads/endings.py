@@ -7,8 +7,6 @@ A condition is awaited *in vain* if it will never be met. A workload is *stuck* 
 in vain. A workload is *endless* if its pods always restart, like those of a Deployment.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.conditions.evaluate import reference_of

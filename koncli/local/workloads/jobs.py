@@ -1,7 +1,5 @@
 """Reads Jobs and runs them in a local run. It starts, counts and replaces their pods as the Job controller does."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from dataclasses import dataclass, field

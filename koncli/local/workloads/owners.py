@@ -1,7 +1,5 @@
 """What Jobs and Deployments have in common in a local run: the names of their pods, and the tasks that run them."""
 
-from __future__ import annotations
-
 import abc
 import asyncio
 import contextlib

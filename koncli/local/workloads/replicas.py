@@ -1,7 +1,5 @@
 """Reads and runs the workloads of a local run that keep pods running: Deployments, StatefulSets and their like."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Describes the running workloads of a local run as plain values, from which `endings.py` decides if it is over."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

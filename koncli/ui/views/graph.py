@@ -11,8 +11,6 @@ acts, here `load`. A box's *tone* is the name of its style, such as `failed`. Th
 If `extract` arrives at `barrier/extracted` and `load` waits for it, the three boxes are in three layers, in that order.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from importlib import import_module

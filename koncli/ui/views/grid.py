@@ -7,8 +7,6 @@ Stages are sorted by how many stages lead to them. If the Job `load` waits for `
 `barrier/loaded`, then `extracted` comes first. Ties go to the stage that has tended to open earlier.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The page of one pod or holder: what it holds, what it waits for and why, and what it did before."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import NotFound

@@ -12,8 +12,6 @@ arrow would lead from the one that has its locks and its failure to the Job that
 A *use* is an arrow of the graph. A pod's *origin* is the controller's record of it, which names its workload.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 

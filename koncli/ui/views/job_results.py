@@ -6,8 +6,6 @@ A box has a state, and a *tone*: the name of the style in which it is drawn. Wor
 `onConflict` has skipped or cancelled it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods import annotations as pod_annotations

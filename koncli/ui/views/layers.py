@@ -7,8 +7,6 @@ The edges 0→1, 1→2 and 0→2 put the three nodes into the layers 0, 1 and 2.
 a *waypoint*: the extra node 3 in layer 1.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from graphlib import CycleError, TopologicalSorter
 from itertools import count, pairwise

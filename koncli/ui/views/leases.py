@@ -6,8 +6,6 @@ A *lane* is one row of the timeline. Each *slot*, a permit with a name, has a la
 first lanes that are free: leases from 1:00 to 3:00, 2:00 to 4:00 and 3:00 to 5:00 go into the lanes 1, 2 and 1.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -5,8 +5,6 @@ drawn as a level line up to the next step. If 1 of 2 permits is in use for the f
 second, the line is `M0,50V50H500V0H1000`: y counts down from the top.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.ui.views.timeline import WIDTH, Scale

@@ -4,8 +4,6 @@ A *key* is one of the independent copies of a keyed object, such as `orders` in 
 a Job or pod that a barrier or wait group counts. It is *superseded* if it was cancelled in favour of another Job.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

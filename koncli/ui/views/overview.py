@@ -1,7 +1,5 @@
 """The overview of a namespace: what is stuck, then every object in a fixed order."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlencode

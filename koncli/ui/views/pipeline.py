@@ -13,8 +13,6 @@ pod, Job or holder that did it. A pod's *origin* is the controller's record of i
 *Superseded* work was skipped or cancelled because of a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

@@ -5,8 +5,6 @@ Jobs of that run. With one box for the selector, Monday's failed Job would seem 
 arrow of the graph.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING
 

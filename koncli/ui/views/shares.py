@@ -1,7 +1,5 @@
 """Computes the *share* of an object for its progress bar, such as 2 of 5 permits in use, or 3 of 4 arrivals."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from koncli.output.tables import phase_of

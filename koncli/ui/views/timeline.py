@@ -7,8 +7,6 @@ Each actor gets a row, in the order of their starts, and each activity a bar on 
 run from 1:00 to 1:10, a wait from 1:02 to 1:05 is a bar at x = 200 with a width of 300.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import urlencode

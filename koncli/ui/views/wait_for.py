@@ -5,8 +5,6 @@ controller's record of it, with its workload, what it awaits, and its *run*: the
 tonight's date. `job_of` maps a pod to the name of its job's box.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from koncli.ui.uses import Use

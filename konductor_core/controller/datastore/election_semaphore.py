@@ -1,7 +1,5 @@
 """The semaphore whose one permit makes a replica of the controller the leader."""
 
-from __future__ import annotations
-
 from konductor_core.handles._async.permits import AsyncSemaphore
 
 __all__ = ["ElectionSemaphore"]

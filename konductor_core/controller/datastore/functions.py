@@ -6,8 +6,6 @@ of the Python library, call their own version. Such a version is removed once no
 pod from that time is left. That also holds for an unsupported version, whose calls are reported.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Any, Final, Self

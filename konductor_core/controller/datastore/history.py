@@ -5,8 +5,6 @@ must stop. The reader therefore has a position of its own in each history, and n
 that report the same history, which are rate-limited and may be refused.
 """
 
-from __future__ import annotations
-
 from itertools import product
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -4,8 +4,6 @@ Their Redis Functions stay loaded, because running pods would otherwise lose the
 are not made to work beside them, so an administrator must learn of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Runs commands on every server of a Redis deployment, for state that Redis does not replicate, such as ACL users."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 from typing import TYPE_CHECKING, Any, Final

@@ -8,8 +8,6 @@ The port without TLS is for pods that were started before Redis had TLS, and so 
 port at each start, and the controller closes it if no such pod is left.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -5,8 +5,6 @@ creates carries a *mark* with the ID of its *installation*, which is Konductor i
 installation's mark are changed or deleted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -7,8 +7,6 @@ A *keyed* object has many independent copies, its *keys*, such as `orders` in `m
 keys. An *epoch* lasts until an object is reset or created again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -4,8 +4,6 @@ INFO tells cheaply how full a server is. Only on a server that is nearly full do
 and measure the keys, a few at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter

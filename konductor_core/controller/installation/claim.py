@@ -5,8 +5,6 @@ would delete the other's locks. So the first controller *claims* Redis by storin
 Every replica checks the mark, and writes to Redis only while the claim *stands*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

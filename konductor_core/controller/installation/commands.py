@@ -3,8 +3,6 @@
 They run beside the controller, with its settings and rights.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 

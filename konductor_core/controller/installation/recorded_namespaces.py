@@ -5,8 +5,6 @@ The records show whose a Redis without an installation ID is, and what a takeove
 An *installation* is Konductor in one cluster. In a *takeover*, this one gets the Redis of another.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.flows.maintenance import namespace_markers, object_metadata

@@ -8,8 +8,6 @@ repeated after a crash:
 - Write the final mark, which lets this cluster's controller start.
 """
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, suppress
 from typing import TYPE_CHECKING, Final
 

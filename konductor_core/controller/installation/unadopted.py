@@ -4,8 +4,6 @@ After Redis is taken over from another cluster, its objects and users are *inher
 namespace of the same name adopts them. The rest is deleted only at a user's request.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -9,8 +9,6 @@ were met elsewhere. So each status records a hash of the conditions, and the *in
 A *keyed* gate has many independent copies, its *keys*, each with its own verdict.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.values.durations import rfc3339

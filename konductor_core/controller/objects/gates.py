@@ -11,8 +11,6 @@ A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed*
 failed only because a mutex's `onConflict` has cancelled the awaited work.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final, cast
 

@@ -8,8 +8,6 @@ A *snapshot* is the state of an object, as read from Redis. That is the `status`
 `StatusSizes` is the field of a custom resource.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any, Final

@@ -8,8 +8,6 @@ status alone can mislead. Only its pods show whether Konductor has stopped it, a
 failed in a wait for work that a mutex's `onConflict` has *superseded*.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from contextlib import suppress

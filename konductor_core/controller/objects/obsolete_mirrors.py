@@ -6,8 +6,6 @@ late event of an earlier change can put it back. If Redis lost its data in that 
 the mirror's status.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -9,8 +9,6 @@ of a pipeline, such as tonight's. A *past failure* is a failed run that nothing 
 has succeeded. *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final

@@ -12,8 +12,6 @@ that follows the object. Deleting the mirror deletes the object. Redis records t
 noticed even if no controller was running.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from dataclasses import replace

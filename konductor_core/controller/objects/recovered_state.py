@@ -5,8 +5,6 @@ in `mutex/table/orders`. An *epoch* lasts until an object is reset or created ag
 favour of another Job by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.watches.cluster_cache import moment_ms

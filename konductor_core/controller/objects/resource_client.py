@@ -1,7 +1,5 @@
 """Reads and patches Konductor's custom resources, and stores each reply of the API in the cluster cache."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.controller.watches.cluster_cache import Resource

@@ -12,8 +12,6 @@ in `mutex/table/orders`. An *epoch* lasts until an object is reset or created ag
 `hold-until`. *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

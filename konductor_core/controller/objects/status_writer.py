@@ -5,8 +5,6 @@ queue of their own, and no reconciliation waits for one. If Redis loses its data
 statuses in memory, because those in the API list former holders.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 

@@ -4,8 +4,6 @@ A sweep also finds the objects in Redis that have no custom resource: koncli has
 deleted while no controller was running.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -11,8 +11,6 @@ a restore also asks the pods in the cluster cache:
 A *keyed* object has many independent copies, its *keys*, such as `orders` in `mutex/table/orders`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

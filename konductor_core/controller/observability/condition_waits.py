@@ -5,8 +5,6 @@ that never gets ready. So each wait gets a `State`, by which the alerts tell the
 pod whose request is refused counts as a failed wait too. Does no I/O.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, get_args
 

@@ -4,8 +4,6 @@ Redis can answer and still refuse writes: at `maxmemory`, with a full disk, or w
 Redis also writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -7,8 +7,6 @@ Each Event is written once: its name is derived from its content, so the API ref
 resource records how far its history was reported. Old history, whose Events may have expired, is not reported.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -4,8 +4,6 @@ Users can write everything that the controller reads: keys in Redis, annotations
 may fail with any exception.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import asynccontextmanager

@@ -6,8 +6,6 @@ A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed*
 *keys*, which share one histogram.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ number of labels stays bounded.
 API is no reason to restart; `/status` and `/metrics` report it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from functools import partial

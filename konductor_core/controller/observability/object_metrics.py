@@ -6,8 +6,6 @@ A *snapshot* (`status`) is the state of one object. A *keyed* object has many in
 object is a semaphore with `maxPerNamespace`.
 """
 
-from __future__ import annotations
-
 from collections import Counter as Tally
 from heapq import nlargest
 from operator import itemgetter

@@ -12,8 +12,6 @@ A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed*
 when it is reset or created again.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

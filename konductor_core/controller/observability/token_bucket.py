@@ -1,7 +1,5 @@
 """A token bucket, which limits the rate of the Events and status writes that one namespace or object causes."""
 
-from __future__ import annotations
-
 import asyncio
 
 __all__ = ["TokenBucket"]

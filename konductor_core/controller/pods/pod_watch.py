@@ -6,8 +6,6 @@ to Redis by hand. To find them, the controller lists all unlabelled pods at its 
 their namespaces until they end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from typing import TYPE_CHECKING, Final

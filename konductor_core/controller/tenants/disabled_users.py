@@ -3,8 +3,6 @@
 `quotas.py` decides who takes too much. A suspended namespace also loses its network access to the bundled Redis.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -16,8 +16,6 @@ long, so that they can renew. After this cluster has taken Redis over from anoth
 (*inherited* ones) count as invited until the new host has invitations of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -4,8 +4,6 @@ Redis counts a connection before it asks for a password. Without a policy, any p
 connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any, Final
 

@@ -8,8 +8,6 @@ it keeps a part of the memory in reserve, which it opens while a user is disable
 although the disabled namespace's data is still there. Only that namespace's owner deletes the data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -16,8 +16,6 @@ After a *takeover*, in which this cluster has taken Redis over from another, a n
 *inherited*. It is *adopted* once a namespace of its name uses Konductor in this cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets

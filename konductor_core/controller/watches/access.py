@@ -1,7 +1,5 @@
 """Access to the Kubernetes API: how the controller connects, and what RBAC must grant it."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ states of Services, which need their EndpointSlices, and of *further kinds*: kin
 administrator has allowed in conditions.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from dataclasses import replace

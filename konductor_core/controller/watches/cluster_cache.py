@@ -7,8 +7,6 @@ The `key` of an entry is its `ObjectRef`, or the name of a namespace. A *run* (`
 of a pipeline, such as tonight's date. A *guest* is a namespace that may use the objects of another, its *host*.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ resource the gate's name for the kind means. The administrator must also have li
 Where a kind cannot be read, the result is an `ObservedState` with the reason and a remedy, which the gate then shows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

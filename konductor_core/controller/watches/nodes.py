@@ -1,7 +1,5 @@
 """Watches which nodes are not ready. The status of a pod on such a node may be stale: its kubelet cannot report."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from konductor_core.controller.watches.cluster_cache import Table

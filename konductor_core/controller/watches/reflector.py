@@ -6,8 +6,6 @@ ended, so that no change is missed, deletions included. If the server no longer 
 has changed or was deleted in the meantime.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

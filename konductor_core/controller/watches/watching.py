@@ -3,8 +3,6 @@
 Importing this module replaces two internal functions of kopf with wrappers that retry after an error.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from contextlib import suppress

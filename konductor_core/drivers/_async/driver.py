@@ -5,8 +5,6 @@ step's result back in. A flow announces its clean-up beforehand as an `Undo` ste
 acquire, which the driver performs after any exception.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

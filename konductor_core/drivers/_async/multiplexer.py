@@ -11,8 +11,6 @@ Only the listener's own threads or tasks use its connections, so a waiter that i
 failure ends the whole listener. Its waiters then repeat their acquires, which make up for lost messages.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import OrderedDict, deque
 from contextlib import suppress

@@ -6,8 +6,6 @@ takes the last idle one. A call that is refused a new connection waits for that 
 connection of a wait to make room.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Finds the server that has a key, with or without Redis Cluster. Servers connect when they are first used."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Run steps on one server: FCALL, plain commands and pipelines of them, on the connections of a pool."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Any
 

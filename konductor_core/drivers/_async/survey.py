@@ -5,8 +5,6 @@ exception is a grant by a server whose policy evicts: a lease may have been evic
 is followed by a look at the count of evicted keys.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import ResponseError

@@ -7,8 +7,6 @@ The first waits for permits have a connection each. Further ones get a mailbox a
 `multiplexer.py`). Where no more connections are allowed, a waiter polls: it pauses, and its flow asks again.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import redis

@@ -1,7 +1,5 @@
 """Asks the Sentinels, or the masters of a cluster, whether a server is still the master. Those are its *witnesses*."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import RedisError

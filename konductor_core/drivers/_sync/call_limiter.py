@@ -7,8 +7,6 @@ renewal thus never waits for thousands of acquires.
 Threads take no lock here, because a signal handler may raise an exception or make a call at any line.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import cycle
 from typing import Final

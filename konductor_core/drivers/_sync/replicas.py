@@ -7,8 +7,6 @@ first must stop no work, and the second must fail the call. So the client asks t
 masters of a cluster. A server behind a plain URL has none, and its client goes on.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import ResponseError

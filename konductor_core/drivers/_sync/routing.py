@@ -1,8 +1,6 @@
 # Made from konductor_core/drivers/_async/routing.py by `make generate`: edit that file.
 """Finds the server that has a key, with or without Redis Cluster. Servers connect when they are first used."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING
 

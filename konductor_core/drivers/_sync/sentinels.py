@@ -10,8 +10,6 @@ master. A user may lack both rights. The client then polls SENTINEL MASTERS on a
 Sentinels.
 """
 
-from __future__ import annotations
-
 import weakref
 from contextlib import suppress
 from math import inf

@@ -1,8 +1,6 @@
 # Made from konductor_core/drivers/_async/server.py by `make generate`: edit that file.
 """Run steps on one server: FCALL, plain commands and pipelines of them, on the connections of a pool."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """One connection to Redis for asyncio. It wraps redis-py's, and adds deadlines and uniform errors."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

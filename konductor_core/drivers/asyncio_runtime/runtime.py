@@ -1,7 +1,5 @@
 """The driver's concurrency primitives for asyncio. They finish their clean-up, however often a task is cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

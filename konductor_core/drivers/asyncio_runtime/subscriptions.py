@@ -3,8 +3,6 @@
 Only two background tasks use that connection, so a subscriber that is cancelled disturbs no other one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from math import inf

@@ -1,7 +1,5 @@
 """One connection to Redis for threads. It wraps redis-py's, and adds deadlines and uniform errors."""
 
-from __future__ import annotations
-
 import _socket
 from functools import partial
 from math import inf

@@ -4,8 +4,6 @@ Many modules are imported at their first use. A child that inherits a module in 
 ever, since the importing thread does not exist there. So a process finishes these imports before it forks.
 """
 
-from __future__ import annotations
-
 import concurrent.futures.thread  # noqa: F401 - it has a hook of its own: see `prepare_for_forks`
 import os
 import pkgutil

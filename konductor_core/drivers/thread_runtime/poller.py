@@ -3,8 +3,6 @@
 Starting a thread for each lease would take longer than a call to Redis.
 """
 
-from __future__ import annotations
-
 import _thread
 import atexit
 from collections import deque

@@ -4,8 +4,6 @@
 at each use, because gevent and eventlet may replace them after this module was imported.
 """
 
-from __future__ import annotations
-
 import _thread
 import contextvars
 import inspect

@@ -5,8 +5,6 @@ heartbeats. With RESP 3, one connection can carry both the subscription and the 
 that Redis needs for the waiter.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 from typing import TYPE_CHECKING, Any, Final

@@ -4,8 +4,6 @@ The process's one poller thread notices when a sleep ends. The poller must never
 the calls. A worker ends when no call is due.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 from typing import TYPE_CHECKING, Any, Final

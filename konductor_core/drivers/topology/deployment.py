@@ -1,7 +1,5 @@
 """The Redis deployment that settings or a user's client describe: standalone, Unix socket, Sentinel or cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.drivers import credentials

@@ -4,8 +4,6 @@ A connection gets its descriptor only after the lookup of the server's name. So 
 many connections would count the same free descriptors.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 from typing import Final

@@ -1,7 +1,5 @@
 """The bookkeeping of a connection pool: which connections are idle, which wait, and which lead to a former master."""
 
-from __future__ import annotations
-
 import weakref
 from collections import deque
 from math import inf

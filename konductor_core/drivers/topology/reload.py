@@ -1,7 +1,5 @@
 """Moves a running client to another server, or to other options, when its mounted connection Secret changes."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 

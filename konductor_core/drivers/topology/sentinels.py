@@ -1,7 +1,5 @@
 """Interprets the replies and announcements of Sentinels, and decides which one to ask first. Does no I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import redis

@@ -1,7 +1,5 @@
 """The slot map of a Redis Cluster: which master has which keys."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import redis

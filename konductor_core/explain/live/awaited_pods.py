@@ -7,8 +7,6 @@ A condition's `outlook` is `pending` if its object may yet meet it. Its `summary
 such as `Running`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, get_args
 
 from konductor_core.conditions.wait_for import Unmet

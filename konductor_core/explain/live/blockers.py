@@ -21,8 +21,6 @@ the `koncli exec` inside which it runs. A pod's *origin* is the controller's rec
 the *outlook* `pending` if its object may yet meet it, and `absent` or `failed` if someone must create or replace that.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 

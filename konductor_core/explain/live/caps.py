@@ -4,8 +4,6 @@ Under the policy `Backfill`, smaller requests overtake a waiter until it has wai
 is its `maxPerNamespace`. If `team-a` has used up its cap, the waiters of `team-b` overtake those of `team-a`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, cast
 

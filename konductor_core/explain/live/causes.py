@@ -19,8 +19,6 @@ edges reversed. `distances` follows edges from some nodes, and returns each node
 the nearest first.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from itertools import groupby

@@ -12,8 +12,6 @@ A *cap* is a semaphore's `maxPerNamespace`. A *lease* is any granted lock or per
 holds it, if that is known. The *steps* of a hold are the Jobs or pods of its run.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 

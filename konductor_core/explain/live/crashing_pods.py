@@ -7,8 +7,6 @@ A pod's *origin* is the controller's record of it, with its latest crash. A *gue
 of another, where its pod `load` is called `@team-a/load`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

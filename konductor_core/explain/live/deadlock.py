@@ -19,8 +19,6 @@ A *lease* is any granted lock or permit. A *latch* is an object that opens, such
 semaphore's `maxPerNamespace`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal

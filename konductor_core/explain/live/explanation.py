@@ -10,8 +10,6 @@ object. A pod's *origin* is the controller's record of it, with its Job and its 
 being created or started. A name's *parts* are the barriers and wait groups that count it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final

@@ -10,8 +10,6 @@ A *latch* is a barrier, wait group, gate or Once. A *run* is one execution of a 
 mutex's `onConflict` has skipped or cancelled it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -4,8 +4,6 @@ A *hold* is a lock that belongs to a whole Job or pipeline run, whose Jobs are i
 a pipeline.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.conditions.selections import is_of_run

@@ -11,8 +11,6 @@ and is *unused* until its first use creates it. A *host* is another namespace wh
 *origin* is the controller's record of it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -15,8 +15,6 @@ A wait or lease has three names. Its `holder` is the name under which it was ask
 *obstacle* keeps a pod from being created or started. A *shortage* is the lack of a node or quota for a hold's next pod.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cached_property
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ The candidates are the names that were read from the cluster, and those in the p
 of which Job or other workload each pod belongs to.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import did_you_mean

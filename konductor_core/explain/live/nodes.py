@@ -4,8 +4,6 @@ Besides those that are defined here, a node is a `Wait`, a `Held` lock, an `Obst
 or a `FailedJob` that no object reports. A *guest* namespace uses the locks of a *host*.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 if TYPE_CHECKING:

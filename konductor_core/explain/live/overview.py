@@ -9,8 +9,6 @@ A *guest* namespace uses the locks of a *host*. *Superseded* work was skipped or
 failed run of a pipeline for which nothing waits, and after which a later run has succeeded.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 

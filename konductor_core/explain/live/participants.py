@@ -3,8 +3,6 @@
 The names differ: a barrier misses `load-2`, while the pod `load-2-x7k9q` is what waits for a mutex.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.values.guests import split_guest

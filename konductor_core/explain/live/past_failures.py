@@ -4,8 +4,6 @@ A *run* is one execution of a pipeline, and has its own key of a barrier, wait g
 *past failure* once Tuesday's run has succeeded, unless something still waits for Monday's.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live.sentences import named

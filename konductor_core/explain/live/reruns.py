@@ -8,8 +8,6 @@ the verdict is `from-start`. *Superseded* work has lost to another Job under a m
 not know keeps its default, so rerun may still refuse, and then says why.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 

@@ -9,8 +9,6 @@ one of the independent copies of a keyed object, such as `orders` in `mutex/tabl
 status, because only its first use creates it. A *run* is one execution of a pipeline, or of the work of a Once.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.conditions.evaluate import present_state

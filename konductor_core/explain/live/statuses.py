@@ -4,8 +4,6 @@ A *participant* is a Job, index or pod that a barrier or wait group counts. *Sup
 because of a mutex's `onConflict`. A *slot* is a permit with a name.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ A `koncli exec` cannot release until its command has ended, so that command's wa
 of the `koncli exec`, their `root`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

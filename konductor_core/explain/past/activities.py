@@ -10,8 +10,6 @@ Job or pod that it counts. *Superseded* work was skipped or cancelled because of
 of the independent copies of a keyed object. A *bar* is an activity as the timeline draws it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal
 

@@ -1,7 +1,5 @@
 """Describes the activities of pods in sentences without a subject: `waited 7s for barrier/extracted, until …`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.sentences import reason, standing

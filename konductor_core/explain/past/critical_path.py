@@ -11,8 +11,6 @@ An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod
 a lock that a run keeps across its Jobs, which are its *steps*. Does no I/O.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

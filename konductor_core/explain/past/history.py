@@ -8,8 +8,6 @@ Redis keeps some 500 events of each object, so a history may have lost its begin
 are taken from the present statuses, or else begin with the first event.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections import defaultdict

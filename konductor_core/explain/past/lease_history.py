@@ -8,8 +8,6 @@ lease of five minutes, of Job `load`, with the result of that pod.
 A *hold* is a lease of a whole Job or pipeline run. A *key* is one of the independent copies of a keyed object.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections import Counter

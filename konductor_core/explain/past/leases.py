@@ -7,8 +7,6 @@ Unlike `activities`, this takes events one at a time and needs no snapshot of th
 follow an object with it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

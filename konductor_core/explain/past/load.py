@@ -4,8 +4,6 @@ Each lease and wait adds to a counter at its start, and subtracts at its end. Le
 4:00 give 1, 2, 1 and 0 permits in use, from 1:00, 2:00, 3:00 and 4:00 on. Does no I/O.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -11,8 +11,6 @@ An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod
 *origin* is the controller's record of it. A *hold* is a lock that a run keeps across its Jobs, which are its *steps*.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

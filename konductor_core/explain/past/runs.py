@@ -8,8 +8,6 @@ two methods:
 2. By time, for all other activities. A new run begins after a pause of more than five minutes, or after a reset.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ If `load` waits at a barrier and then works for an hour, the barrier's last even
 An *activity* is a wait, a lease, an arrival or work. A *latch* is an object that opens, such as a barrier.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.past.activities import Activity

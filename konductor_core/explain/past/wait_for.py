@@ -4,8 +4,6 @@ If `report` waits for `job/load`, no object of Konductor has an event about that
 *origins*, which are the controller's records of them, and ongoing waits from the wait graph.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.past.activities import Activity, Trigger

@@ -9,8 +9,6 @@ held a lock, failed, or *arrived*, which means that a barrier counted it. A *key
 that its objects or pods carry. Other runs are told apart by time alone.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple

@@ -5,8 +5,6 @@ those of a terminating pod in which an init container may still run, and the con
 to renew. koncli binds those that it acquires in a pod.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 

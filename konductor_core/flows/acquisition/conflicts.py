@@ -1,7 +1,5 @@
 """`onConflict: Replace`: the holder of a mutex learns that a newer request has asked it to stop."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import KonductorError, Unavailable

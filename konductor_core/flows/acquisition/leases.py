@@ -6,8 +6,6 @@ reply to the confirmation has come. It then leaves a handle in `lease.confirmati
 reply.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

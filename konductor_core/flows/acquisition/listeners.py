@@ -1,7 +1,5 @@
 """The calls of a listener, which waits for the messages of many requests on a few connections."""
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import TYPE_CHECKING
 

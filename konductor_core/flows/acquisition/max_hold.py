@@ -3,8 +3,6 @@
 `lua/lib/max_hold.lua` decides that.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError, Unavailable

@@ -5,8 +5,6 @@ controller sends their heartbeats, many in one call. A grant lasts for its TTL, 
 pod's own acquire container has taken the lease over.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.flows.acquisition.permits import AcquireReply, AcquireRequest, refusal

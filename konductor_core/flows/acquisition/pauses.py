@@ -1,7 +1,5 @@
 """Pause and resume objects that grant permits."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import NotFound, quoted

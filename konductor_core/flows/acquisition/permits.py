@@ -14,8 +14,6 @@ client if it loses its share of the lease to that client, as an ended process do
 a whole Job or pipeline run.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from contextlib import suppress

@@ -4,8 +4,6 @@ A *guest* is a namespace that uses the locks of another namespace, its *host*. W
 cancelled in favour of other work, because of a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import (

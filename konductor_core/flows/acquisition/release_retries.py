@@ -9,8 +9,6 @@ ID of its own. Redis refuses the retry if another caller may rely on the member,
 (`lua/permit_release.lua`). The TTL ends the lease then.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A request for permits, the calls that make and cancel it, and the reply."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

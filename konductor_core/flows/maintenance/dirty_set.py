@@ -3,8 +3,6 @@
 Every Redis Function that changes an object adds it to the namespace's *dirty set*, with the time of the change.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.protocol.steps import Call, Command, Flow

@@ -1,7 +1,5 @@
 """Lets `koncli explain` see whether a controller leads. Only the leader counts arrivals and releases gated pods."""
 
-from __future__ import annotations
-
 from konductor_core.errors import InvalidInput, Unavailable, Unreadable
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.pods.annotations import CONTROLLER

@@ -5,8 +5,6 @@ latch closes again after it has opened, and numbers these *cycles*. A pod behind
 container yet, so the controller waits in its place.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.flows.opening.latches import LEAVE, waiter_name

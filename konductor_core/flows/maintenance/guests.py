@@ -4,8 +4,6 @@ A *host* namespace shares its objects with *guest* namespaces. The controller no
 Redis Functions enforce, and the hosts of each guest.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import NotShared, Unavailable

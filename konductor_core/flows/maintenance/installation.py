@@ -3,8 +3,6 @@
 Another installation may take the Redis over, as after a move to a new cluster. It then inherits the objects.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from konductor_core.errors import Unavailable, Unreadable

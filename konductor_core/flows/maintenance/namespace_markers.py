@@ -1,7 +1,5 @@
 """Records which namespaces the controller manages, and sets the markers whose absence shows a loss of data."""
 
-from __future__ import annotations
-
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ an object that opens for all its waiters at once. A keyed object has an independ
 tonight's date.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.flows.protocol.steps import Call, Command, Flow

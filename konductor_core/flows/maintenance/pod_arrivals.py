@@ -6,8 +6,6 @@ creation or reset to the next. Work is *superseded* if it is skipped or cancelle
 mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 

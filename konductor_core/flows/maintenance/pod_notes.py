@@ -5,8 +5,6 @@ not be taken for their end. A pod's request stores the installation that the web
 its own for the pods that it sees.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.maintenance.installation import read_mark_if_allowed

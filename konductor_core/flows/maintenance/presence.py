@@ -4,8 +4,6 @@ After `kubectl delete --force` the API no longer has a pod, although its contain
 looks for this sign of life before it gives the pod's permits to another.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from konductor_core.flows.protocol.steps import Command, Flow, Sleep

@@ -4,8 +4,6 @@ If the pulse stops, the Redis Functions assume an outage in which holders could 
 grace period: see `lua/lib/grace.lua`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from konductor_core.flows.protocol.steps import Call, Command, Flow

@@ -1,7 +1,5 @@
 """Finds the leases and queued requests of pods, and ends those of pods that are gone."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.protocol.steps import Call, Command, Flow

@@ -5,8 +5,6 @@ object, from its creation or reset to the next. A *placeholder* is a lease that 
 own lease could not be restored.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.flows.acquisition.permits import release_call

@@ -7,8 +7,6 @@ Most definitions do not depend on each other, so they are sent together. Two sor
   refused. Side by side, neither would find the other in Redis.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter

@@ -1,7 +1,5 @@
 """Fail barriers and wait groups, and reopen them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput

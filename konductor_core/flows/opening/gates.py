@@ -4,8 +4,6 @@ A *latch* is a barrier, wait group, gate or Once: an object that opens for all i
 identifies one life of an object, from its creation or reset to the next.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core import flows

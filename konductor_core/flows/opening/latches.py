@@ -12,8 +12,6 @@ has opened numbers these *cycles*. A keyed latch has an independent copy for eac
 *run*, such as tonight's date.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple

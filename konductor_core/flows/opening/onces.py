@@ -3,8 +3,6 @@
 A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 

@@ -8,8 +8,6 @@ The flows must not depend on each other, and may yield only `Call`, `Command` an
 returns, or the `KonductorError` that it raises.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING, Any, cast
 

@@ -3,8 +3,6 @@
 A *record* is a set of names with their values. `lua/lib/records.lua` is the other side.
 """
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 

@@ -4,8 +4,6 @@ An *epoch* identifies one life of an object, from its creation or reset to the n
 copy for each *key*, such as tonight's date.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast

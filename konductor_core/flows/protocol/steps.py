@@ -8,8 +8,6 @@ A driver throws the `KonductorError` of a step into the flow. Any other exceptio
 says beforehand how to clean up: see `Undo`. All moments are seconds of the boot clock.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator, Sequence
 from enum import IntEnum

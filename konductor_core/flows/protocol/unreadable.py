@@ -4,8 +4,6 @@ Users may write anything under the keys of their namespace. But a bug of Konduct
 error names both causes. It advises no deletion: deleting a sound lock would give that lock a second holder.
 """
 
-from __future__ import annotations
-
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final
 

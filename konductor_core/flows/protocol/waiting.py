@@ -1,7 +1,5 @@
 """What all waits share: their deadline, their progress reports, and the backoff while Redis is unavailable."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ Such a pod waits behind its scheduling gate, and no object in Redis lists it as 
 pods as JSON in one key per namespace, where `koncli explain` finds them.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, get_args
 

@@ -4,8 +4,6 @@ In Redis, a suspended Job looks like any participant that has yet to arrive, and
 looks like any holder. The controller sees the difference, and stores it as JSON for `koncli explain`.
 """
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A *key* is one independent copy of a keyed object, such as `orders` in `mutex/ta
 is held, waited for or paused. An object may have 20,000 keys, so every list has a limit.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys

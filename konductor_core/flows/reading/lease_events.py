@@ -5,8 +5,6 @@ object's or key's recent `events`, the older ones that were `saved` from there, 
 keyed object share.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -10,8 +10,6 @@ for, are read.
 A *latch* is a barrier, wait group, gate or Once: an object that opens for all its waiters at once.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final

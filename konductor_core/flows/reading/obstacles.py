@@ -6,8 +6,6 @@ as JSON in Redis, where `koncli explain` finds them.
 A *guest* is a namespace that uses the locks of another namespace.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 

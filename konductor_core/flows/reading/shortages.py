@@ -5,8 +5,6 @@ the pods that take up the room may be waiting for that very lock. The controller
 namespace of the lock, where `koncli explain` finds them.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -8,8 +8,6 @@ the locks of another namespace. Work is *superseded* if it is skipped or cancell
 mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -313,9 +311,8 @@ def _participant_fields(coming: list[dict[str, Any]], meta: dict[str, str]) -> d
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
     stored = failure_facts(str(stored["reason"])) | stored  # a stored failure may have these facts only in `reason`
-    types: dict[object, Any] = {"str": str, "int": int, "bool": bool}
     stored_fields = [field for field in fields(Failure) if field.name in stored]
-    return Failure(**{field.name: types[field.type](stored[field.name]) for field in stored_fields})
+    return Failure(**{field.name: cast("type", field.type)(stored[field.name]) for field in stored_fields})
 
 
 @reads

@@ -9,8 +9,6 @@ tonight's date. A *keyed* barrier has an independent copy for each *key*, which 
 *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache

@@ -7,8 +7,6 @@ A *run* is one execution of the pipeline, such as tonight's. A *keyed* barrier h
 such as the run's name. To *arrive* is to be counted at a barrier.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -5,8 +5,6 @@ exist, and after the pods are gone. So a `Job` has *templates*: the pods that th
 template. Each pod, real or not, is an `Attempt` at the Job's work. Does no I/O.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field, replace
 from functools import lru_cache

@@ -8,8 +8,6 @@ Each pod is an `Attempt` at its participant's work. A pod is *superseded* if a m
 cancelled it in favour of another Job. A *false success* is a pod that Konductor has stopped, and that may exit with 0.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 

@@ -9,8 +9,6 @@ pod when it ends. The pods of a *gang* arrive on start and wait at the same barr
 `onConflict` has skipped or cancelled it. Does no I/O.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, replace
 from itertools import islice

@@ -10,8 +10,6 @@ work that may have arrived before; it withdraws that arrival. An object's *epoch
 its *cycle* with its last opening or reset. Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -8,8 +8,6 @@ The data has the fields of an `Attempt` (a pod) or a `Job` as JSON, under the ke
 fields. A Job's *templates* are the pods that it would make, as `Attempt`s.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from dataclasses import asdict, replace

@@ -9,8 +9,6 @@ The controller and the local runner read the state, and call these functions. `c
 `Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` does so in a local run.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.pods.annotations import LEASE_LOST, MAX_HOLD_EXCEEDED, SUPERSEDED, Annotation

@@ -5,8 +5,6 @@ the pod's own lease cannot be restored. A *placeholder* is a lease under another
 the pod's permits from others for as long as the pod works under them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.guests import holder_in

@@ -3,8 +3,6 @@
 If `web` waits for the Service `db`, `koncli explain` uses this to show that a pod of `db` has crashed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, get_args
 

@@ -7,8 +7,6 @@ sidecar that renews its *leases*, which are its granted locks and permits. A pod
 `konductor.io/run`, such as tonight's date. To *arrive* is to be counted at a barrier or wait group.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple

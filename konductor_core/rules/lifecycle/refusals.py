@@ -4,8 +4,6 @@ Such a workload has no pod that could show the problem. The only trace is an Eve
 workload's controller quotes the API server's refusal.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 

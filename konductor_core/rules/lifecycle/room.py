@@ -4,8 +4,6 @@ The estimate covers node selectors and affinities, taints, resource requests, ho
 node. The scheduler checks more, such as volumes, so a conclusion from this estimate is only likely.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ needs. This module adds what only `wait-for` asks about: whether the object is b
 (its pods' annotation `konductor.io/run`), and the fields of other objects' statuses.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ ReplicaSet, the ControllerRevision of a StatefulSet or DaemonSet, or a Job. `wai
 A *restart* is a change of the template by `kubectl rollout restart` or by Stakater's Reloader.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -13,8 +13,6 @@ A *lease* is a granted lock or permit. Its *fencing token* is a number that is h
 `started` exists once the app may have started, and `ready` while the keeper is ready to renew.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The JSON documents of the keeper's local API: reads the fields of requests, and has helpers for all handlers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Final

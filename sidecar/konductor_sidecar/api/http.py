@@ -3,8 +3,6 @@
 It serves the local API of the *keeper*, the sidecar that renews a pod's locks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """`keep --api`: the keeper, the sidecar that renews a pod's leases, in asyncio so that it can serve the local API."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -4,8 +4,6 @@ To *arrive* is to be counted at a barrier, once for each arrival ID. `body.done(
 the handler has not read. `handle` returns the library's object for a reference.
 """
 
-from __future__ import annotations
-
 import os
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ serves this API. `body.done()` refuses the fields of a request that the handler 
 client for the pod's namespace, and `pod_leases.host` the one for the namespace of its locks.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The *keeper* is the pod's sidecar. A *lease* is a granted lock or permit, and it
 saves for its own restart. A grant is `shown`, as files for the app, only if the pod's annotations asked for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import cached_property, partial

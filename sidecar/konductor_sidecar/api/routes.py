@@ -1,7 +1,5 @@
 """The paths of the API, and the HTTP status of each error. `docs/local-api.yaml` describes both as OpenAPI."""
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from math import ceil

@@ -1,7 +1,5 @@
 """Bad input ends with one clear line, the right exit code, and nothing written."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Each kind's lines are one story, told to koncli line by line: the line, its exit code, what it prints.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """`koncli acquire`, `renew` and `release`: several at once."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

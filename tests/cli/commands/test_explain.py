@@ -1,7 +1,5 @@
 """`koncli explain` on real servers: who waits for what, a deadlock of two processes, names, and what it prints."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """`koncli history` on real servers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The commands that explanations and errors offer do what they say when they are run, also for keys."""
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING
 

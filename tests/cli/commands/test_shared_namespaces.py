@@ -1,7 +1,5 @@
 """What koncli shows of a shared namespace: in the host `etl`, and to a guest with a Redis user of its own."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 

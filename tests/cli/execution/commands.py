@@ -1,7 +1,5 @@
 """Commands under `koncli exec`, and what shows that they run or have ended."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """`koncli exec`: the command runs under a lease, with its own streams, signals and exit code."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -3,8 +3,6 @@
 `test_guardian.py` has the moments on a controlled clock, and `tests/faults/test_exec.py` in real time.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

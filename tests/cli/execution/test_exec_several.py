@@ -1,7 +1,5 @@
 """`koncli exec` of several objects: all or none, all renewed, and the command ends with the first lost lease."""
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

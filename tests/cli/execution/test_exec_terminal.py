@@ -1,7 +1,5 @@
 """`koncli exec` at a terminal: Ctrl-C, Ctrl-Z and fg, pipelines, editors, shells within it."""
 
-from __future__ import annotations
-
 import re
 import signal
 from typing import TYPE_CHECKING

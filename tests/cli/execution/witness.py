@@ -9,8 +9,6 @@
 With `ignore` it goes on after a signal, else it ends with exit code 7.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """A keyed object of any kind, and the use of its keys."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.models import SPECS

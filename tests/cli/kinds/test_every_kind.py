@@ -1,7 +1,5 @@
 """Commands for every kind: status, get and watch in every format, with the names that the definitions have."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

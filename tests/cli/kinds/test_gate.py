@@ -1,7 +1,5 @@
 """`koncli gate`: its verbs, what they print, how they end."""
 
-from __future__ import annotations
-
 import signal
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """koncli with keys and runs: `name/key` wherever an object is named, and `--run`."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`koncli mutex`, `lease` and `rwmutex`: their verbs, what they print, how they end."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`koncli top`: what it reads, and how that fits the screen."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """`koncli top` at a terminal: live changes, resize, keys and signals, outages, and a terminal given back."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

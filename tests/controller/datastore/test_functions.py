@@ -1,7 +1,5 @@
 """The controller loads the functions that tenants call, on every master and whatever happens to it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any
 

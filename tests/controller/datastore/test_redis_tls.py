@@ -1,7 +1,5 @@
 """TLS of the Redis in the chart: its certificate is renewed while it runs, and pods from before TLS keep their port."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import tempfile

@@ -1,7 +1,5 @@
 """The documented ACL rule for the controller's Redis user allows what it needs and nothing else."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from typing import TYPE_CHECKING

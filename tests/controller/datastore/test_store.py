@@ -1,7 +1,5 @@
 """Redis as the controller uses it: objects and change messages of all namespaces."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Emulated Kubernetes API (kmock) with uids, versions, generations and preconditions, which the controller needs."""
 
-from __future__ import annotations
-
 import itertools
 import uuid
 from contextvars import ContextVar

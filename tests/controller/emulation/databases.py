@@ -1,7 +1,5 @@
 """A database in the emulated API: a StatefulSet, its Service, and the custom resource of an operator."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import kmock

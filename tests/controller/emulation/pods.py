@@ -1,7 +1,5 @@
 """Pods on the emulated API, and their leases."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.flows.acquisition import permits

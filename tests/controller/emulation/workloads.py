@@ -1,7 +1,5 @@
 """Jobs and Deployments on the emulated API, and their states."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from tests.controller.emulation.api import DEPLOYMENTS, JOBS

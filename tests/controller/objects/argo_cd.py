@@ -1,7 +1,5 @@
 """The manual's health check for Argo CD."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import lupa.lua51

@@ -1,7 +1,5 @@
 """Gates on the emulated API, and what their statuses say."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from konductor_core.controller.settings import gate_kinds

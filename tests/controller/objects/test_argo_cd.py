@@ -1,7 +1,5 @@
 """The health check of docs/recipes/argo-cd.md, run on resources as the controller writes them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

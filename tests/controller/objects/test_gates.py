@@ -1,7 +1,5 @@
 """Gates open and fail by the states of objects in the cluster and in Redis, in any order of events."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING

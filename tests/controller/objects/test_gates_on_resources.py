@@ -1,7 +1,5 @@
 """Gates on StatefulSets, Services and further kinds: discovery, watches, and what a gate says while it cannot read."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING

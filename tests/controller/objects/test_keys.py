@@ -1,7 +1,5 @@
 """Keyed objects in the cluster: one custom resource shows all keys, and can restore them."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

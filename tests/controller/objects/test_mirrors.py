@@ -1,7 +1,5 @@
 """Objects that koncli or the library has created have mirrors, and are deleted with them."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Redis and the statuses follow custom resources that are created, changed and deleted."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Snapshots as statuses of custom resources, and the smallest patch between two statuses."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 from typing import Any, cast

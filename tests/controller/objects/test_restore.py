@@ -1,7 +1,5 @@
 """Data that Redis has lost is restored from the statuses, and holders and waiters continue."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any
 

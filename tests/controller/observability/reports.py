@@ -1,7 +1,5 @@
 """What a controller on a stage reports: Events and metrics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.values.identity import Kind

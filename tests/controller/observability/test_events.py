@@ -1,7 +1,5 @@
 """The history of objects is reported once, in Kubernetes Events."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

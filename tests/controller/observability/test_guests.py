@@ -1,7 +1,5 @@
 """Metrics and Events of a shared namespace."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core import Konductor

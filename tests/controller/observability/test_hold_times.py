@@ -1,7 +1,5 @@
 """The histogram of hold times."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Incidents that stop users' pods are told in Events and metrics, as docs/incidents.md shows them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -1,7 +1,5 @@
 """Metrics for Prometheus."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

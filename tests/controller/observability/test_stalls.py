@@ -1,7 +1,5 @@
 """Waits without progress, as the metrics and Events see them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Pods that arrive at the barrier `b`, and what it has counted."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.controller.datastore.store import RedisStore

@@ -1,7 +1,5 @@
 """Pods behind the scheduling gate, and the queue of their semaphore."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.controller.emulation import pods

@@ -1,7 +1,5 @@
 """The controller is sent only the pods that concern Konductor, and misses none of those."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import kmock

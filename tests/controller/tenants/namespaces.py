@@ -1,7 +1,5 @@
 """Namespaces on a stage, their connection Secrets and their Redis users."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Each namespace that uses Konductor has a Secret with a Redis user that is confined to it."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The controller's cache of the cluster: which namespaces use Konductor."""
 
-from __future__ import annotations
-
 from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Resource
 from konductor_core.values.identity import Kind, ObjectRef
 

@@ -1,7 +1,5 @@
 """The Kubernetes API client: permissions, names in paths, and lists in pages."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Lists and watches of the API: nothing is missed when a watch ends, breaks, or is too old to continue."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

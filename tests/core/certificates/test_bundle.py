@@ -1,7 +1,5 @@
 """Certificates: what a strict client accepts, and that at every moment of a rotation old and new fit together."""
 
-from __future__ import annotations
-
 import itertools
 import ssl
 from datetime import UTC, datetime, timedelta

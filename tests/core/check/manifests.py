@@ -1,7 +1,5 @@
 """Manifests for `koncli check`, and its findings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

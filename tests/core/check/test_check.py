@@ -1,7 +1,5 @@
 """Findings of `koncli check`: each names the place of what can never finish, and the rest is left alone."""
 
-from __future__ import annotations
-
 import cProfile
 import json
 from typing import TYPE_CHECKING

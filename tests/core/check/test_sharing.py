@@ -1,7 +1,5 @@
 """`koncli check` for pods that use the objects of a shared namespace."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A gate that waits for itself through others is found, however long the path."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.conditions.cycles import MOST_GATES, CycleSearch

@@ -1,7 +1,5 @@
 """The verdicts on the conditions of gates, and the observed states of other objects."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

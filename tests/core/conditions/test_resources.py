@@ -1,7 +1,5 @@
 """Conditions on StatefulSets, DaemonSets, Services and further kinds: their spellings, their rules, and the check."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

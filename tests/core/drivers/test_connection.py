@@ -1,7 +1,5 @@
 """A connection keeps its deadlines and names its errors, with a socket in place of the server."""
 
-from __future__ import annotations
-
 import random
 import socket
 import ssl

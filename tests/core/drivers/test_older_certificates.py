@@ -1,7 +1,5 @@
 """Every kind of connection to Redis accepts a certificate that only `VERIFY_X509_STRICT` refuses, and no other."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import tempfile

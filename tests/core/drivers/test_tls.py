@@ -1,7 +1,5 @@
 """The certificates that a connection to Redis trusts."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Random specs, for property tests."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from konductor_core.models import BarrierSpec, SemaphoreSpec

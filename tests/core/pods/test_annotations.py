@@ -1,7 +1,5 @@
 """Names that resemble an annotation of Konductor."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Annotations as a `ParsedAnnotations`, and the error for each mistake."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from datetime import UTC, datetime

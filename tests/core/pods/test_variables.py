@@ -1,7 +1,5 @@
 """Variables in annotations: their values, and the error for each mistake."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Names of processes: stable and unique, with a way to find out that a process has ended."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

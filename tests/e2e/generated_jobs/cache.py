@@ -1,7 +1,5 @@
 """A client of the API server that keeps each Job together with its pods and its barrier or wait group."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from typing import TYPE_CHECKING

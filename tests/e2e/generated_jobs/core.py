@@ -1,7 +1,5 @@
 """Picks the dozen scenarios that CI runs. Each is the first generated Job that fits a situation, with one event."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Reads Jobs and their pods as Kubernetes documents them. Nothing here knows of Konductor."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Stands in for a kubelet: it writes the pods' statuses, and starts nothing but their calls of Konductor."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

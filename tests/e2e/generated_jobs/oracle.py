@@ -4,8 +4,6 @@ The Job's own status is the truth. Two things count besides: a pod that has succ
 which its Job is bound to count, and an arrival that a pod has made itself. This module imports nothing of Konductor.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Self
 

@@ -4,8 +4,6 @@ A step ends when Kubernetes has reacted to it, never after a time. A slow contro
 fault that it would mend later, but it cannot fail a test.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

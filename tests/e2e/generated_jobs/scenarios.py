@@ -1,7 +1,5 @@
 """Generates the scenarios. Each depends only on the seed and its number, so that it can be repeated alone."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from enum import StrEnum

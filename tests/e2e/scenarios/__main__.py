@@ -1,7 +1,5 @@
 """`make scenarios`: plays generated scenarios on the cluster of KONDUCTOR_E2E_KUBECONFIG, and judges them."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import time

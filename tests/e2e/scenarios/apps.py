@@ -1,7 +1,5 @@
 """Decides when each app becomes ready or exits, and with which code. Until its exit, an app works."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e.scenarios.timeline import Attempt, Ended, Ready, Signalled

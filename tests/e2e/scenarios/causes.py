@@ -1,7 +1,5 @@
 """Rule 4: what the scenario has planted that keeps it from finishing, and whether `koncli explain` names that."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The part of rule 3 that concerns `onConflict`: which work is newer, and which work must lose."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import TYPE_CHECKING
 

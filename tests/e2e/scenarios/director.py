@@ -1,7 +1,5 @@
 """Plays one scenario, one action at a time, and judges its end by rule 6."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """What users and administrators do to one scenario. table.py says when."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 A fault's example must show it, so the change that repairs a fault moves the example to `REPAIRED`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

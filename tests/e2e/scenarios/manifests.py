@@ -1,7 +1,5 @@
 """The manifests of a scenario, as a user would write them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Reads the controller's metrics as Prometheus would, and has promtool evaluate the chart's alerts on them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

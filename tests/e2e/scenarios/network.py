@@ -1,7 +1,5 @@
 """Cuts one pod off from Redis, on any cluster: an ephemeral container gives the pod a route that rejects."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

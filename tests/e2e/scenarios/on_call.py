@@ -1,7 +1,5 @@
 """The user on call, who judges rules 4 and 5: asks `koncli explain` why a scenario stands still, and repairs it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING, Final

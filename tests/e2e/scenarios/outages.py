@@ -1,7 +1,5 @@
 """What happens to the whole installation, and so to all scenarios of a wave at once. Each returns after recovery."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads the pods of scenarios."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 

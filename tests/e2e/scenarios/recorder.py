@@ -3,8 +3,6 @@
 One process thus orders the records of all nodes, without their clocks, and notices an app that is killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Rule 5: executes a repair that `koncli explain` prints, as a user would."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Waits until Kubernetes and Konductor have reacted, so that a scenario takes the same course on a slow machine."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING, Final, NamedTuple

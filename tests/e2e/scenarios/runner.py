@@ -1,7 +1,5 @@
 """Plays scenarios side by side. Those with an outage come in waves, and the installation has it once for each wave."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import tempfile

@@ -3,8 +3,6 @@
 Each allowance quotes a sentence of docs/guarantees.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING
 

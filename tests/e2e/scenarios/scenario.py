@@ -1,7 +1,5 @@
 """A scenario is one value of each dimension. A seed gives scenarios that cover all pairs, and further ones."""
 
-from __future__ import annotations
-
 import random
 from itertools import product
 

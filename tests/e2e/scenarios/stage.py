@@ -1,7 +1,5 @@
 """A scenario's namespaces as its user sees them: Kubernetes' objects, koncli, and the apps."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """What the rules of safety.py and conflicts.py know of a timeline."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.e2e.scenarios.timeline import (

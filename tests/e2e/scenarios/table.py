@@ -3,8 +3,6 @@
 Each value sets some `Traits`. The first value of a dimension is its default.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The facts of a scenario, in their order: what the user did, what the apps recorded, and what the cluster showed."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple

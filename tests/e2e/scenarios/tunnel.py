@@ -1,7 +1,5 @@
 """One forwarded port to the chart's Redis. Left to itself, each call of koncli would start kubectl twice."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """What the judge has found in one scenario, and its report."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The two ways to run a step: as a Job, and as a task whose pods a tool such as Airflow retries and deletes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING, Literal

@@ -1,7 +1,5 @@
 """Probes of a running container, and what they report."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

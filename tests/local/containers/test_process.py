@@ -1,7 +1,5 @@
 """One container as a process: its files and processes, its exit code, and the end of its descendants."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Local runs of Jobs with annotations, on a server that the test can read."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Pods with konductor.io annotations: their injected containers, and the work of the local controller."""
 
-from __future__ import annotations
-
 import re
 import time
 from typing import TYPE_CHECKING, Any

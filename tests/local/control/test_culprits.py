@@ -1,7 +1,5 @@
 """A failed local run names the Job that is the cause, and not one that has only waited for it."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Gates in a run: their conditions are evaluated when Jobs, Pods, Deployments and Konductor objects change."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Wait groups and onces in a run, used by annotations."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """A run that stands still says why, once, and again when its time is over."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The timeline shows waiting and working to scale."""
 
-from __future__ import annotations
-
 import pytest
 
 from koncli.local.display.view import Row, seconds, timeline

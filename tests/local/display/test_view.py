@@ -1,7 +1,5 @@
 """The output of a run: states in the words of kubectl, and a terminal that programs cannot disturb."""
 
-from __future__ import annotations
-
 import io
 from typing import Any, cast
 

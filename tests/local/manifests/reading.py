@@ -1,7 +1,5 @@
 """Reads manifests as `koncli local run` does."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`koncli check` says beforehand what a run then does."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Manifests are sorted by kind; those that cannot run are refused with file, line, name and field."""
 
-from __future__ import annotations
-
 import json
 import re
 import textwrap

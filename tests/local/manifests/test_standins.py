@@ -1,7 +1,5 @@
 """Stand-ins for what manifests only name: programs inside images, Secrets and ConfigMaps."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """`$(NAME)` and a container's environment follow Kubernetes' rules."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Without mounts, mount paths are replaced as whole prefixes and nowhere else."""
 
-from __future__ import annotations
-
 import pytest
 
 from koncli.local.pods.volumes import Rewriter

@@ -1,7 +1,5 @@
 """Volumes work as in a cluster, mounted or by replaced paths."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

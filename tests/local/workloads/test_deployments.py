@@ -1,7 +1,5 @@
 """Deployments in a run: pods are replaced, count when they are ready, and end with the run."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

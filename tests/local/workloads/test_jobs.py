@@ -1,7 +1,5 @@
 """A Job's pods are counted as by the Job controller."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Manifests for a cluster run locally as they do there, with the fields that they commonly have."""
 
-from __future__ import annotations
-
 import os
 import signal
 from typing import TYPE_CHECKING, Any

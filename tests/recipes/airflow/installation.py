@@ -1,7 +1,5 @@
 """An installation of Airflow in a temporary folder, with SQLite."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """The provider with Airflow and Redis, without a cluster. Most tests look at one run of dags/provider.py."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """The DAGs of docs/recipes/airflow.md on a cluster. The apps print when they start and end, and that decides."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

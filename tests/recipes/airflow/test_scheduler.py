@@ -1,7 +1,5 @@
 """The provider under Airflow's scheduler, without a cluster: kinds of runs, and cleared and killed tasks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

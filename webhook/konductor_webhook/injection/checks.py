@@ -4,8 +4,6 @@
 granted locks and permits. To *arrive* is to be counted at a barrier or wait group.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted

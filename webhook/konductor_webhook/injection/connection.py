@@ -5,8 +5,6 @@ shipper needs the password. A container is *detected* as needing it if its image
 koncli or Konductor. A namespace is *enabled* if it has the label `konductor.io/enabled=true`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, Literal

@@ -8,8 +8,6 @@ A *lease* is a granted lock or permit, and a *grant* is its copy in that volume.
 barrier or wait group. A *latch* is an object that a pod waits for until it is open or done, such as a barrier.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass, field, replace

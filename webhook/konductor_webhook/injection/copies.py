@@ -4,8 +4,6 @@ A copy has the original's containers and variables, but no owner, and it lacks t
 is, it could *arrive* in the original's name: a barrier or wait group would count it as the original.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL, SCHEDULING_GATE, WORK, Annotation

@@ -8,8 +8,6 @@ completions and no indexes. A pod's *run* is its annotation `konductor.io/run`, 
 `path`, such as `spec.containers.`, only says in error messages where a malformed field is.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote

@@ -5,8 +5,6 @@ The controller acquires for such a pod, and writes both (its *grants*) to the po
 shows those annotations as files.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput

@@ -4,8 +4,6 @@
 `init-first` or a service mesh puts first or last.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NoReturn
 
 from konductor_core.errors import InvalidInput, instead, quoted

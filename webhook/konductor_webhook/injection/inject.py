@@ -18,8 +18,6 @@ A *lease* is a granted lock or permit. A *hold* is a lock that several pods keep
 *arrive* is to be counted at a barrier or wait group. `requested` is always the pod's parsed annotations.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 

@@ -4,8 +4,6 @@ Requests and limits are adjusted to a LimitRange. What cannot be adjusted become
 refusal of the pod would not name the annotation to change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ The controller reads both from the pod. A running pod that lacks them was admitt
 must keep those: it would otherwise be stopped for a lock that it has lost long ago.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.check.lock_scope import default_acquire_for, first_working_init, is_ambiguous

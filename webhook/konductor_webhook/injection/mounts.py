@@ -4,8 +4,6 @@ A runtime cannot create a mount point inside a read-only volume. A container wit
 gets the mount at the root of its file system, and a variable with that path.
 """
 
-from __future__ import annotations
-
 import posixpath
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ pods. Added containers are recognised by their names and content. Fields from ot
 restored, and containers that the annotations no longer ask for are removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 

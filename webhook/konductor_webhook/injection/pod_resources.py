@@ -4,8 +4,6 @@ The requests of its containers must not add up to more than the pod's, and no li
 containers leave such a resource out, unless a LimitRange would then give them its defaults, or refuse them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

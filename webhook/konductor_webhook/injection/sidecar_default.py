@@ -11,8 +11,6 @@ webhooks, which may have added something that needs the sidecar, and that second
 Does no I/O.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import SCHEDULING_GATE, SIDECAR_DROPPED, Annotation

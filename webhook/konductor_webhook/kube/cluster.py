@@ -1,7 +1,5 @@
 """The parts of the Kubernetes API that the webhook uses: its Secret and configurations, and what its reviews read."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from typing import TYPE_CHECKING, Any, Final, Self

@@ -6,8 +6,6 @@ ConfigMap that records how the object ended, so that a controller can count it l
 To *arrive* is to be counted at a barrier or wait group. An `Attempt` is what a tombstone records of a pod.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Lookups in the cluster during an admission review: the Job of a pod, and the Gates that a Gate depends on."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final

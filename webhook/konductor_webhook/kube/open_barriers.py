@@ -4,8 +4,6 @@ A barrier stays open until it is reset. If a pipeline is applied again, its seco
 has run. A *run* is one execution of the pipeline. A *keyed* barrier has a copy for each *key*, such as the run's name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ A *keyed* object has an independent copy for each *key*, and `ref.parent` is the
 that several pods keep between them, with `hold-until`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

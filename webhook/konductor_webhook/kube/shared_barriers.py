@@ -8,8 +8,6 @@ Nothing is cached, because kubectl applies the three within milliseconds. What c
 failed lookup can only let a fault pass.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final

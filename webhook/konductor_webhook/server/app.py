@@ -4,8 +4,6 @@ The decisions in `admit` do no I/O. These handlers first look up what a decision
 run the checks that need further lookups. Each review is answered with an AdmissionReview or a JSON error.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -1,7 +1,5 @@
 """Limits the memory that admission reviews take together. A request's body stays unread until its size fits."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from contextlib import asynccontextmanager

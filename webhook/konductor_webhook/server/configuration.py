@@ -5,8 +5,6 @@ While the webhook is down, pods with Konductor's annotations are refused (`Fail`
 *tombstone*, a ConfigMap that records how the object ended.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.models.registry import SPECS

@@ -1,7 +1,5 @@
 """Keeps the server's TLS certificate current: from the Secret that all replicas share and renew, or from files."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Starts and stops the HTTP servers: probes first, admission once there is a certificate, and a delayed shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -4,8 +4,6 @@ A cluster can have a cycle already, for example if two Gates were created at the
 updated, because the search begins only at the gates that the change makes a Gate wait for.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ have no effect at the lock that the pod acquires. The warnings depend on the res
 templates and pods get them. Does no I/O.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A *keyed* object has an independent copy for each *key*. A *lease* is a granted 
 with a name. A gate's *verdict* is the result of its conditions.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Checks of pods that acquire their locks in another namespace, with `acquire-namespace`. Does no I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import InvalidInput

@@ -4,8 +4,6 @@
 *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from operator import attrgetter

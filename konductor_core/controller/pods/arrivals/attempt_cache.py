@@ -12,8 +12,6 @@ To *arrive* is to be counted there. A *key* is one copy of a keyed object, such 
 the loss of a lease, or *superseded*: cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from dataclasses import replace

@@ -8,8 +8,6 @@ group. An *arrival* is the counting of a pod there, and is *lost* if the pod's J
 snapshot of an object or a key, as read from Redis.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live import statuses

@@ -18,8 +18,6 @@ Other terms:
 - *Superseded* means cancelled in favour of another Job by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -6,8 +6,6 @@ earlier one, and must not count: the pods of last night's run may still exist wh
 A *key* is one copy of a keyed object, such as `v2` in `barrier/ready/v2`, and has an epoch of its own.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.flows.protocol import objects

@@ -5,8 +5,6 @@ the controller creates an object in Redis, after data loss or for a new resource
 leases. The resource's status would not do as their source, because it lags, and its list of holders is limited.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

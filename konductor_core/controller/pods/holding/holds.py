@@ -8,8 +8,6 @@ Redis lists the holds of each namespace, so that another replica can continue th
 A *snapshot* (`status`) is the state of a lock or barrier, as read from Redis.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final

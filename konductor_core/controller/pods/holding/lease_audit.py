@@ -12,8 +12,6 @@ its scheduling gate is removed, every few minutes, and after each break in the c
 a failover.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.pods.holding.lost_leases import cause_of

@@ -12,8 +12,6 @@ Every replica does this work, because a lease may expire sooner than a new leade
 because a resource's status may be late, and may not list all holders.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from math import inf
 from typing import TYPE_CHECKING, Final

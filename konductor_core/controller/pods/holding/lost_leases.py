@@ -9,8 +9,6 @@ from Redis. A lease's `token` is its fencing token, which is higher for each new
 is a lease that keeps the permits of a pod whose own lease could not be restored after data loss.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ A pod's *run* names one execution of a pipeline, such as tonight's date, and is 
 is the state of an object, as read from Redis.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

@@ -7,8 +7,6 @@ permits go to others.
 Each namespace in which sidecars renew permits has a pulse. Every replica sends it, so a change of the leader is no gap.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -4,8 +4,6 @@ A holder may be a pod of any cluster, such as a CI runner. It is of this cluster
 this cluster's webhook has marked it. Redis has a *note* of either, for a replica that starts after the pod has gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from operator import itemgetter

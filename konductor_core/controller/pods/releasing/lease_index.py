@@ -7,8 +7,6 @@ A *snapshot* (`status`) is the state of a lock or semaphore, as read from Redis.
 an object, and no Redis key.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -16,8 +16,6 @@ A *snapshot* (`status`) is the state of a lock or semaphore, as read from Redis.
 that object. A *note* in Redis says that a pod is of this cluster, for a replica that starts after the pod has gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

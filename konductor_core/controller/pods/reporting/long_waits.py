@@ -9,8 +9,6 @@ read from Redis. The `notes` of a namespace are what Redis has about waits besid
 conditions of gated pods.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -6,8 +6,6 @@ Job.
 A *run* is one execution of a pipeline. If last night's run has left its barrier open, tonight's Jobs do not wait there.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.controller.work_queue import WorkQueue

@@ -6,8 +6,6 @@ An *arrival* is the counting of a pod at a barrier or wait group. *Superseded* m
 by a mutex's `onConflict`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.work_queue import object_queue

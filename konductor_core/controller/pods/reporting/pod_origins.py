@@ -4,8 +4,6 @@ A pod's *origin* names the Job or other workload that has made it, and says how 
 the pod's namespace, and in the shared namespace in which the pod acquires, if there is one.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

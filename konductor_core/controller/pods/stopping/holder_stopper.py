@@ -6,8 +6,6 @@ failed whatever its exit code. Its log stays, too. That pod is deleted after all
 no kubelet acts on it. Any other pod is deleted at once. Either way, the pod gets its grace period.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -6,8 +6,6 @@ A holder is *superseded* if `onConflict: Replace` stops it for another Job, and 
 `maxHold`. A *snapshot* (`status`) is the state of a lock, as read from Redis.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.controller.work_queue import object_queue

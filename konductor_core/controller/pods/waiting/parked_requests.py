@@ -15,8 +15,6 @@ The other waits are the conditions of `wait-for`, and the *latches*: objects tha
 is *superseded* if a mutex's `onConflict` has cancelled it in favour of another Job.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

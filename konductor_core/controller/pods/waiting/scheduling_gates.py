@@ -21,8 +21,6 @@ Other terms:
 - A Job's *outcome* is its last state, stored so that `wait-for` can be met after the Job is deleted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

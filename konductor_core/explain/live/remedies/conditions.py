@@ -4,8 +4,6 @@ A condition's `outlook` is `pending` if its object may yet meet it, and `absent`
 replace the object. A *run* names one execution of a pipeline, such as tonight's date.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.awaited_pods import pod_in_the_way

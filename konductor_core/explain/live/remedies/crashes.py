@@ -3,8 +3,6 @@
 A *hold* is a lock that belongs to a whole Job or pipeline run, and outlasts its pods.
 """
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ is *overtaken* if another holder has had the lock in between. *Superseded* work 
 pod's *origin* is what the controller has noted about it, such as its Job. A barrier's *key* usually names a run.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

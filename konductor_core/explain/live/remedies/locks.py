@@ -4,8 +4,6 @@ A *lease* is any granted lock or permit. A *hold* is a lease that lasts until a 
 names that Job or barrier. A *slot* is a permit with a name, and a *cap* is a semaphore's `maxPerNamespace`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The remedies for the pods of an awaited Job, workload or Service, such as a database pod that crashes."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Final
 

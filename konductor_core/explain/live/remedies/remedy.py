@@ -1,7 +1,5 @@
 """Defines a `Remedy`, which is one step that a user can take about a cause, and builds the commands of remedies."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, get_args
 

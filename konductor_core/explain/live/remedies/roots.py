@@ -7,8 +7,6 @@ is *unused* until its first use creates it. A pod's *origin* is the controller's
 `kubectl` returns "" if it cannot build a safe command. `command and f"{command} …"` adds options only to a real one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 

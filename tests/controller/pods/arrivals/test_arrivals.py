@@ -1,7 +1,5 @@
 """Pods that succeed arrive once, under an ID that their retries share, and only in the epoch that they worked for."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The status of a barrier names the pods that will arrive there, until they have."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.values.identity import Kind

@@ -1,7 +1,5 @@
 """The leases of ended pods are released, and no others."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

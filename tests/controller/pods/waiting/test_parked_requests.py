@@ -1,7 +1,5 @@
 """Pods with `wait-mode: schedule` get their permits before they are scheduled."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Pods of a run arrive at, wait for and are held back by the keys of that run."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Pods with a scheduling gate are scheduled when everything has opened; lost leases are reported on pods."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A force-deleted pod loses its locks at the same time, whether or not a finalizer keeps its object."""
 
-from __future__ import annotations
-
 import pytest
 
 from konductor_core.flows.maintenance import presence

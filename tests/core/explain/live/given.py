@@ -1,7 +1,5 @@
 """Gates, holds and failures for the snapshots that `explain` reads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from konductor_core.models import Check, Condition, Failure, GateSpec, LeaseMember

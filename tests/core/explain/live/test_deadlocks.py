@@ -1,7 +1,5 @@
 """Deadlock detection: cycles that are found, cycles that are no deadlock, and the remedies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Explanations of waits at a gate: its conditions, the objects that they name, and cycles of waits through it."""
 
-from __future__ import annotations
-
 import dataclasses
 from typing import TYPE_CHECKING, Any
 

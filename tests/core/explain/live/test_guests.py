@@ -1,7 +1,5 @@
 """Explanations in a shared namespace: guests, the cap of each namespace, and the view from a guest's namespace."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The overview of a namespace lists all that waits, the worst first, each in a sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

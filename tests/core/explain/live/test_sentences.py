@@ -1,7 +1,5 @@
 """Explanations of waits: the sentences and remedies for given snapshots."""
 
-from __future__ import annotations
-
 import dataclasses
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Histories made by hand, and random ones."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The past from histories: what pods waited for and held, the runs, and what decided their ends."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The rules by which events become rows of `koncli history`, its summary and its lanes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -7,8 +7,6 @@ A *gated* pod is one that Konductor's scheduling gate keeps unscheduled. A *gues
 another namespace.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Literal, NamedTuple
 

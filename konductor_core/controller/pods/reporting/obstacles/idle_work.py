@@ -8,8 +8,6 @@ barrier or wait group. A Job's *run*, such as tonight's date, is its default *ke
 uses.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from konductor_core.controller.pods.arrivals.attempt_cache import places_of

@@ -8,8 +8,6 @@ is a lock with `hold-until`, which a Job keeps between its pods. A *gated* pod i
 keeps unscheduled. `refusal.webhook` is set if the webhook has refused the pods, and not a quota.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any, Final
 

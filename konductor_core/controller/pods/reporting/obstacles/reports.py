@@ -6,8 +6,6 @@ workload whose pods are refused. Waiters may depend on it, but Redis does not sh
 The obstacles of a namespace are written to Redis together, as its *note*.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final
 

@@ -8,8 +8,6 @@ Shortages are published for `koncli explain` in the *host*: the namespace of the
 A namespace that uses the locks of another is its *guest*. `cache.invites(host, namespace)` says whether it may.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

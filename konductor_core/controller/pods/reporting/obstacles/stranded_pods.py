@@ -6,8 +6,6 @@ without a sidecar has its permits and fits on no node, and its lease looks like 
 Such a pod is *stranded*. A *guest* is a pod that acquires the locks of another namespace.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle

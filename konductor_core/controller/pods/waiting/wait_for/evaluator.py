@@ -12,8 +12,6 @@ their deletion. A *revision* is one version of a workload's pod template, such a
 execution of a pipeline, such as tonight's date.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 In Redis, each namespace has one *note*, which lists its waiting pods with their unmet conditions.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final
 

@@ -11,8 +11,6 @@ An *outcome* is the last state of a Job, stored in a WaitRecord so that the Job 
 *gated* pod is one that has the scheduling gate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from dataclasses import dataclass
