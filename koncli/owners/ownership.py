@@ -7,11 +7,11 @@ leaves a process behind that renews the lease while the calling script runs. Wit
 
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, cast
 
 from koncli.output.permits import LeaseOwner
 from koncli.owners import renewers
-from konductor_core.errors import KonductorError, LeaseLost
+from konductor_core.errors import KonductorError
 from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import MADE_UP_HOLDER
 from konductor_core.settings.sharing import ScriptPolicy
@@ -27,9 +27,6 @@ if TYPE_CHECKING:
     from konductor_core.handles._sync.permits import PermitHandle
     from konductor_core.handles.lease import Lease
     from konductor_core.values.identity import ObjectRef
-
-DEFAULT_GRACE_MS: Final = 30_000
-"""Kubernetes' default of `terminationGracePeriodSeconds`. The controller uses the pod's own if that is longer."""
 
 
 class Ownership:
@@ -73,8 +70,11 @@ class Ownership:
         pod = process.owner(self._app.env)
         # After a restart of the container, `koncli exec` makes up another name, and would wait for a bound lease.
         is_holder_of_exec = self._holder == self._app.env.get(MADE_UP_HOLDER)
-        if pod.uid and not is_holder_of_exec and self._is_served(client, pod):
-            return {lease.ref: _bind(client, lease, pod) for lease in leases}
+        if pod.uid and not is_holder_of_exec:
+            from konductor_core.flows.maintenance.installation import is_served
+
+            if client.driver.run(is_served(self._app.env, client.settings, client.namespace)):
+                return {lease.ref: _bind(client, lease, pod) for lease in leases}
         if not self._script:
             return {}
         renewers.start(self._app, client.settings, leases, self._script)
@@ -85,15 +85,6 @@ class Ownership:
             )
             for lease in leases
         }
-
-    def _is_served(self, client: Konductor, pod: process.Owner) -> bool:
-        """Return whether the pod's own controller serves the client's Redis and namespace, and so frees its leases."""
-        from konductor_core.flows.maintenance.installation import serves
-
-        if local_run := self._app.env.get(process.LOCAL_RUN):
-            namespaces, _, redis = local_run.partition(" ")
-            return redis == client.settings.redis.display and client.namespace in namespaces.split(",")
-        return bool(pod.installation) and client.driver.run(serves(pod.installation, client.namespace))
 
     def _give_back(self, leases: Sequence[Lease]) -> None:
         """Release after a failure, or the script's next attempt would be refused. A repeat keeps what it had before."""
@@ -117,28 +108,16 @@ def renew(app: App, ref: ObjectRef, holder: str, token: int | None, ttl: str | N
 
         left_ms = app.client(ref.namespace).driver.run(max_hold.renewable_for(lease._state))  # noqa: SLF001 - our own
         if left_ms is not None and left_ms < lease.ttl_ms:
-            _expire_in(lease, left_ms)
+            lease.renew(ttl=max(1, math.ceil(left_ms / SECOND)))  # a TTL of 0 would never end
     return lease
 
 
 def _bind(client: Konductor, lease: Lease, pod: process.Owner) -> LeaseOwner:
     """Let a lease last until its pod ends. Under `maxHold`, it expires when Redis would stop renewing it."""
-    from konductor_core.flows.acquisition import binding, max_hold
+    from konductor_core.flows.acquisition import binding
 
     state = lease._state  # noqa: SLF001 - our own
+    state.ttl_ms = client.driver.run(binding.bind_lease(state, pod))
     name = pod.pod or pod.uid
-    duration = f"held until pod {name} ends"
-    left_ms = client.driver.run(max_hold.renewable_for(state)) if state.is_limited else None
-    if left_ms is not None:
-        _expire_in(lease, left_ms)
-        duration += f", for at most {to_text(lease.ttl_ms)}"
-    elif client.driver.run(binding.bind([state.keys], lease.holder, pod, DEFAULT_GRACE_MS, member=state.member)):
-        state.ttl_ms, state.deadline = 0, math.inf
-    else:
-        raise LeaseLost(f"{lease.ref} was lost right after its grant", hint="acquire it again")
-    return LeaseOwner(f"pod/{name}", duration)
-
-
-def _expire_in(lease: Lease, left_ms: int) -> None:
-    """Let a lease expire after a time, in whole seconds. That is at least one, because a TTL of 0 would never end."""
-    lease.renew(ttl=max(1, math.ceil(left_ms / SECOND)))
+    limit = f", for at most {to_text(state.ttl_ms)}" if state.ttl_ms else ""
+    return LeaseOwner(f"pod/{name}", f"held until pod {name} ends{limit}")

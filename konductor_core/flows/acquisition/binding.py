@@ -2,31 +2,45 @@
 
 The controller releases such a lease when its pod ends. A pod without a sidecar has bound leases. A sidecar also binds
 those of a terminating pod in which an init container may still run, and the controller those that a sidecar has failed
-to renew. koncli binds those that it acquires in a pod.
+to renew. koncli and the local API bind those that they acquire in a pod.
 """
 
-from math import inf
+from math import ceil, inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.errors import Unavailable
+from konductor_core.errors import LeaseLost, Unavailable
 from konductor_core.flows.acquisition.leases import RETRY
-from konductor_core.flows.acquisition.permits import release_call
+from konductor_core.flows.acquisition.max_hold import renewable_for
+from konductor_core.flows.acquisition.permits import release_call, renew
 from konductor_core.flows.protocol.steps import CONFIGURED, Call, Clock, Flow, Sleep
 from konductor_core.pods.grants import BoundLease
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.durations import SECOND
 from konductor_core.values.members import member_name
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from konductor_core.flows.acquisition.permits import LeaseState
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.process import Owner
 
-__all__ = ["SHORTEST_GRACE", "Retention", "bind", "bind_patiently", "release_early", "retain"]
+__all__ = [
+    "SHORTEST_GRACE",
+    "Retention",
+    "bind",
+    "bind_lease",
+    "bind_patiently",
+    "release_early",
+    "renew_bound",
+    "retain",
+]
 
 SHORTEST_GRACE: Final = 15_000
 """The least time in ms for which a bound lease outlasts a pod that has vanished without its kubelet's report."""
+DEFAULT_GRACE_MS: Final = 30_000
+"""Kubernetes' default of `terminationGracePeriodSeconds`. The controller uses the pod's own if that is longer."""
 
 
 def bind(
@@ -50,6 +64,30 @@ def bind(
         return []
     rows = answer.reply[2:]  # for each lease, the three fields of a `BoundLease`
     return [BoundLease(int(rows[i]), int(rows[i + 1]), tuple(rows[i + 2].split())) for i in range(0, len(rows), 3)]
+
+
+def bind_lease(lease: LeaseState, pod: Owner) -> Flow[int]:
+    """Bind a lease that was just acquired in a pod. Raises `LeaseLost`, `Unavailable`.
+
+    Return the ms until it expires because of `maxHold`, or 0 for no expiry.
+    """
+    if not (yield from bind([lease.keys], lease.holder, pod, DEFAULT_GRACE_MS, member=lease.member)):
+        raise LeaseLost(f"{lease.keys.id} was lost right after its grant", hint="acquire it again")
+    lease.ttl_ms, lease.deadline = 0, inf
+    return (yield from renew_bound(lease)) if lease.is_limited else 0
+
+
+def renew_bound(lease: LeaseState) -> Flow[int]:
+    """Check that a bound lease is still held. Under `maxHold`, let it expire when Redis would stop renewing it.
+
+    Return the ms until that expiry, or 0 for none. Raises `LeaseLost`, `NotFound`, `Unavailable`.
+    """
+    left_ms = yield from renewable_for(lease)
+    # Round up to at least one whole second, because a TTL of 0 would never end.
+    ttl_ms = 0 if left_ms is None else max(1, ceil(left_ms / SECOND)) * SECOND
+    renewed = yield from renew(lease.keys, lease.holder, lease.token, ttl_ms, member=lease.member)
+    lease.deadline = renewed.deadline
+    return ttl_ms
 
 
 def bind_patiently(keys: ObjectKeys, holder: str, pod: Owner, grace_ms: int) -> Flow[list[BoundLease]]:

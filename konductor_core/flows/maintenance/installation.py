@@ -4,16 +4,23 @@ Another installation may take the Redis over, as after a move to a new cluster. 
 """
 
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from konductor_core.errors import Unavailable, Unreadable
 from konductor_core.flows.protocol.objects import list_objects
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values import process
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import INHERITED_OWNER, InstallationMarker
 
-__all__ = ["claim", "inherit_objects", "read_mark", "read_mark_if_allowed", "serves", "write_mark"]
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from konductor_core.settings.config import Settings
+
+__all__ = ["claim", "inherit_objects", "is_served", "read_mark", "read_mark_if_allowed", "serves", "write_mark"]
 
 
 def read_mark() -> Flow[InstallationMarker | None]:
@@ -38,6 +45,17 @@ def serves(installation: str, namespace: str) -> Flow[bool]:
     if marker is None or marker.refusal(installation):
         return False
     return bool((yield Command(("GET", layout.marker(namespace)))))
+
+
+def is_served(env: Mapping[str, str], settings: Settings, namespace: str) -> Flow[bool]:
+    """Return whether this process runs in a pod whose own controller frees its leases in this Redis and namespace."""
+    pod = process.owner(env)
+    if not pod.uid:
+        return False
+    if local_run := env.get(process.LOCAL_RUN):
+        namespaces, _, redis = local_run.partition(" ")
+        return redis == settings.redis.display and namespace in namespaces.split(",")
+    return bool(pod.installation) and (yield from serves(pod.installation, namespace))
 
 
 def claim(installation: str) -> Flow[InstallationMarker | None]:
