@@ -37,8 +37,10 @@ class PulseLoop:
     async def _send(self) -> None:
         for pod in self._cluster.pods:
             requested = pod.spec.requested
-            if requested.acquires:
+            if requested.acquires or requested.api:
                 self._namespaces.add(requested.acquire_namespace or pod.identity.namespace)
+            if requested.api:  # its onces are always in its own namespace
+                self._namespaces.add(pod.identity.namespace)
         for namespace in self._namespaces:
             with suppress(KonductorError):  # the pods report that Redis is away, or refuses them
                 await self._k.driver.run(pulse.note(namespace))

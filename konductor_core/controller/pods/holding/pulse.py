@@ -89,20 +89,20 @@ class ControllerHeartbeat:
 
     def _pod_changed(self, _ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Keep `_pod_counts` up to date, and wake `run` for the first pod of a namespace."""
-        old_namespace, new_namespace = _renewing_namespace(before), _renewing_namespace(after)
-        if old_namespace == new_namespace:
+        old_namespaces, new_namespaces = _renewing_namespaces(before), _renewing_namespaces(after)
+        if old_namespaces == new_namespaces:
             return
-        if old_namespace:
-            self._pod_counts -= Counter([old_namespace])
-        if new_namespace:
-            if new_namespace not in self._pod_counts:
-                self._has_new_namespace.set()
-            self._pod_counts[new_namespace] += 1
+        if new_namespaces - self._pod_counts.keys():
+            self._has_new_namespace.set()
+        self._pod_counts.update(new_namespaces)
+        self._pod_counts -= Counter(old_namespaces)
 
 
-def _renewing_namespace(pod: Pod | None) -> str:
-    """Return the namespace in which a pod's sidecar renews permits; empty if it renews none or the pod has ended."""
+def _renewing_namespaces(pod: Pod | None) -> set[str]:
+    """Return the namespaces in which a pod's sidecar may renew permits; none if the pod has ended."""
+    if pod is None or pod.ended:
+        return set()
+    if pod.requested.api:
+        return {pod.lock_namespace, pod.key.namespace}  # its onces are always in its own namespace
     # A pod that `is_bound` has no sidecar, and its leases have no TTL.
-    if pod is None or pod.ended or not pod.requested.acquires or pod.is_bound:
-        return ""
-    return pod.lock_namespace
+    return {pod.lock_namespace} if pod.requested.acquires and not pod.is_bound else set()

@@ -31,10 +31,12 @@ def age(world, namespace="etl"):
     [
         ({"acquire_mutex": "m"}, ["etl"]),
         ({"acquire_mutex": "m", "acquire_namespace": "warehouse"}, ["warehouse"]),
+        ({"api": "true"}, ["etl"]),
+        ({"api": "true", "acquire_namespace": "warehouse"}, ["etl", "warehouse"]),
         ({"wait_barrier": "b"}, []),
         ({"acquire_mutex": "m", "ttl": "soon"}, []),
     ],
-    ids=["own namespace", "shared namespace", "acquires nothing", "invalid"],
+    ids=["own namespace", "shared namespace", "API", "API and shared namespace", "acquires nothing", "invalid"],
 )
 async def test_the_pulse_begins_at_once_in_the_namespace_of_the_leases(world, annotations, namespaces):
     world.start(ControllerHeartbeat(world.cache, world.store))
