@@ -210,7 +210,7 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                ttl: {$ref: '#/components/schemas/Duration', description: The TTL of the lease; by default the object's.}
+                ttl: {$ref: '#/components/schemas/Duration', description: 'The TTL of the lease. By default a renewed lease has none, and lasts until the pod ends.'}
                 timeout: {$ref: '#/components/schemas/Wait', description: Longest wait for the present run to end; by default the request tries once.}
                 holder: {type: string, minLength: 1, maxLength: 253, description: The name of the holder; by default the pod's name with a random part.}
                 renew: {type: boolean, description: 'With false the lease expires after its TTL unless the client renews it.'}
@@ -288,7 +288,7 @@ paths:
               properties:
                 permits: {type: integer, minimum: 1, maximum: 1000000, description: 'Number of permits of a semaphore; by default 1.'}
                 mode: {enum: [read, write], description: 'The mode of an RWMutex; by default write.'}
-                ttl: {$ref: '#/components/schemas/Duration', description: The TTL of the lease; by default the object's.}
+                ttl: {$ref: '#/components/schemas/Duration', description: 'The TTL of the lease. By default a renewed lease has none, and lasts until the pod ends.'}
                 timeout: {$ref: '#/components/schemas/Wait', description: Longest wait of this request; by default it tries once.}
                 priority: {type: integer, minimum: -1000, maximum: 1000, description: Higher goes first; by default 0.}
                 holder: {type: string, minLength: 1, maxLength: 253, description: The name of the holder; by default the pod's name with a random part.}
@@ -308,7 +308,7 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                ttl: {$ref: '#/components/schemas/Duration', description: The new TTL; by default the present one.}
+                ttl: {$ref: '#/components/schemas/Duration', description: 'The new TTL, also for a lease that had none; by default the present one.'}
                 holder: {type: string, description: The holder of the lease; optional if the pod has one lease of this object.}
                 token: {type: integer, description: The fencing token of the lease.}
       responses:

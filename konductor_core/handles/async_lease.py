@@ -196,11 +196,15 @@ class AsyncLease(LeaseBase):
         A renewal in the background goes on afterwards, also when this one is cancelled.
         """
         self._check_renewable()
-        ttl_ms = self._new_ttl_ms(ttl)
+        await self._renew_by(leases.prolong(self._state, self._new_ttl_ms(ttl)))
+        return self
+
+    async def _renew_by(self, flow: Flow[object]) -> None:
+        """Run a flow that changes the lease's expiry, while no other renewal is under way. Raises `LeaseLost`."""
         async with self.__dict__.setdefault("_lock", asyncio.Lock()):
             try:
                 await self._end_renewal()
-                await self._driver.run(leases.prolong(self._state, ttl_ms))
+                await self._driver.run(flow)
                 if self._has_lapsed:
                     self._has_lapsed = False
                     self._lost.clear()
@@ -209,7 +213,6 @@ class AsyncLease(LeaseBase):
                 raise
             finally:
                 self._start_renewal()
-        return self
 
     @even_if_interrupted
     async def release(self) -> Released:

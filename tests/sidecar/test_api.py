@@ -290,6 +290,15 @@ def test_of_several_leases_the_holder_says_which(pod: Pod, api: Api) -> None:
     assert in_use(pod, "gpu") == 1
 
 
+@pytest.mark.parametrize("timeout, code", [("0", "would-block"), ("50ms", "timeout")])
+def test_a_refusal_says_that_this_pod_has_the_lock(pod: Pod, api: Api, timeout: str, code: str) -> None:
+    pod.k.mutex("m").define()
+    api.post("/v1/mutexes/m/acquire", holder="first-run")
+    refusal = api.post("/v1/mutexes/m/acquire", timeout=timeout)
+    assert refusal.code == code
+    assert refusal.document["error"].endswith("; this pod holds it as first-run")
+
+
 def test_refusals_say_which_they_are(pod: Pod, api: Api) -> None:
     pod.k.semaphore("load").acquire(holder="another")
     expected: list[tuple[str, dict[str, Any], int, str]] = [

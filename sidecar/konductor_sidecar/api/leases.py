@@ -5,15 +5,19 @@ serves this API. `body.done()` refuses the fields of a request that the handler 
 client for the pod's namespace, and `pod_leases.host` the one for the namespace of its locks.
 """
 
+import os
+from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
+from math import inf
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.errors import InvalidInput, LeaseLost, NotHolder
+from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotHolder, WaitTimeout, WouldBlock
 from konductor_core.values.amounts import LEASED, MODE_PERMITS, amount_of, mode_of
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_text
+from konductor_core.values.process import owner
 from konductor_sidecar.api.documents import handle, status
 from konductor_sidecar.api.http import Refusal
 from konductor_sidecar.volume import LOST
@@ -77,10 +81,29 @@ class LeaseVerbs:
         if held_through_api >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"
             raise Refusal(HTTPStatus.TOO_MANY_REQUESTS, what, hint="release some first")
-        held = await self._pod_leases.acquire(
-            ref.id, permits, holder=holder, renew=renew, ttl=ttl, timeout=timeout, priority=priority or 0
-        )
+        try:
+            held = await self._pod_leases.acquire(
+                ref.id, permits, holder=holder, renew=renew, ttl=ttl, timeout=timeout, priority=priority or 0
+            )
+        except (WouldBlock, WaitTimeout) as error:
+            with suppress(KonductorError):
+                await self._name_own_holders(ref, holder, error)
+            raise
         return self._describe(held)
+
+    async def _name_own_holders(self, ref: ObjectRef, holder: str | None, error: KonductorError) -> None:
+        """Add to a refusal under which other holders the pod has the object, as after a crash of its app.
+
+        Redis is asked, because the keeper's own list does not outlast a restart of the node.
+        """
+        snapshot = await handle(self._pod_leases.client_for(ref), ref).status()
+        uid, asking_holder = owner(os.environ).uid, self._pod_leases.holder(ref.id, holder)
+        is_rate_limit = bool(getattr(snapshot.spec, "window_ms", None))
+        own_holders = [lease.holder for lease in snapshot.holders if lease.uid == uid and lease.holder != asking_holder]
+        if uid and own_holders and not is_rate_limit:
+            error.message += f"; this pod holds it as {', '.join(own_holders)}"
+            advice = "if that is left from a crash, acquire again with that holder, and always pass the same holder"
+            error.hint = f"{advice}; otherwise {error.hint}" if error.hint else advice
 
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:
         ttl = body.ttl()
@@ -190,7 +213,7 @@ class LeaseVerbs:
         if ref.kind is Kind.RWMUTEX:
             document["mode"] = mode_of(grant.permits)
         document |= {"token": grant.token, "ttl": to_text(lease.ttl_ms)}
-        if lease.ttl_ms:
+        if lease.expires_in < inf:
             document["expiresIn"] = to_text(int(lease.expires_in * 1000))
         if lease.superseded_by:
             document["supersededBy"] = lease.superseded_by
