@@ -56,8 +56,8 @@ controller:
     # Objects of Konductor. Those beyond this number are not created, and say so.
     objects: 5000
   # Number of Redis replicas that must acknowledge a grant, a renewal or an arrival before it counts. With auto,
-  # clients wait for one replica if there is one, and go on if it is dead. With 0 they never wait. With redis.replicas 3
-  # it is at least 1.
+  # clients wait for the replicas, and go on if they are dead. With 0 they never wait. With redis.replicas 3 it is at
+  # least 1.
   minReplicas: auto
   # Requests and limits of its container.
   resources:

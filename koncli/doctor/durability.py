@@ -93,9 +93,9 @@ def replicas(probe: Probe) -> Finding:
     message = f"{len(online_replicas)} online; KONDUCTOR_MIN_REPLICAS is {'not set' if wanted is None else wanted}"
     if wanted and len(online_replicas) < wanted:
         return bad(f"{message}: nothing is granted", _REPLICAS_REMEDY)
-    if wanted is None and not online_replicas and _lacks_confirmation(probe):
+    if wanted != 0 and _lacks_confirmation(probe, len(online_replicas)):
         message += ", and the Sentinels do not confirm this master: nothing is granted"
-        return bad(message, "bring back a replica, or a majority of the Sentinels in the URL")
+        return bad(message, "bring back the replicas, or a majority of the Sentinels in the URL")
     if probe.url.topology in {"sentinel", "cluster"} and not online_replicas:
         return doubtful(f"{message}: there is no replica to fail over to", "add a replica")
     if online_replicas and wanted == 0:
@@ -103,17 +103,18 @@ def replicas(probe: Probe) -> Finding:
     if online_replicas and wanted is None:
         if not _may_send(probe, "WAIT", 0, 1):
             return doubtful(f"{message}; WAIT is forbidden, so a failover can give a lock two holders", "allow +wait")
-        return good(f"{message}, so each grant waits for one")
+        awaited = "all of them" if probe.url.topology in {"sentinel", "cluster"} else "one"
+        return good(f"{message}, so each grant waits for {awaited}")
     return good(message)
 
 
-def _lacks_confirmation(probe: Probe) -> bool:
-    """Return whether there are Sentinels, and their answers keep a client from going on without a replica."""
+def _lacks_confirmation(probe: Probe, online_count: int) -> bool:
+    """Return whether Sentinels know a replica that is not online, and keep a client from going on without it."""
     pool = probe.server().pool
     master = pool.master_identity.master
-    if pool.sentinels is None or master is None or pool.sentinels.know_no_replica(inf):
+    if pool.sentinels is None or master is None or online_count >= pool.sentinels.replica_count:
         return False
-    return not pool.sentinels.confirm(master, inf)
+    return not pool.sentinels.confirm(master, inf, has_replica=online_count > 0)
 
 
 def _check_replicas_without_info(probe: Probe, wanted: int | None) -> Finding:

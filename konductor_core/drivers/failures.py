@@ -60,7 +60,7 @@ class UnacknowledgedError(exceptions.ResponseError):
 
 
 class UnconfirmedError(UnacknowledgedError):
-    """No replica has acknowledged a call, and the Sentinels or the cluster do not confirm its master."""
+    """A replica has not acknowledged a call, and the Sentinels or the cluster do not confirm its master."""
 
 
 class NoMasterError(exceptions.ConnectionError):
@@ -312,7 +312,7 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
         remedy = "check the replicas, or lower KONDUCTOR_MIN_REPLICAS"
         if isinstance(error, UnconfirmedError):
             witnesses = "Sentinels in the URL" if url.topology == "sentinel" else "cluster's masters"
-            remedy = f"bring back a replica, or a majority of the {witnesses}"
+            remedy = f"bring back the replicas, or a majority of the {witnesses}"
         hint = f"{remedy}; a repeated call counts once"
         diagnosis = _Diagnosis(f"may lose a write in a failover: {text}", hint, is_transient=True)
     is_login_refused = isinstance(error, AuthenticationError)

@@ -212,7 +212,7 @@ class Settings(NamedTuple):
     sentinel_username: str | None = None
     sentinel_password: str | None = None
     min_replicas: int | None = None
-    """The number of replicas that must acknowledge a grant. None means one, if there is one."""
+    """The number of replicas that must acknowledge a grant. With None, dead replicas stop no grant."""
     connect_timeout_ms: int = 5_000
     socket_timeout_ms: int = 10_000
     retries: int = DEFAULT_RETRIES

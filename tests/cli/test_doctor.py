@@ -83,14 +83,15 @@ def test_a_server_that_has_evicted_keys_is_said_to_grant_nothing(fresh_server: F
 
 
 @pytest.mark.server
-def test_without_a_replica_and_a_majority_of_sentinels_nothing_is_granted(tmp_path: Path) -> None:
-    with SentinelSet("valkey", directory()) as servers, servers.client() as admin:
+@pytest.mark.parametrize("count, verdict", [(1, "warn"), (2, "ok")])
+def test_without_a_replica_and_a_majority_of_sentinels_nothing_is_granted(tmp_path, count, verdict):
+    with SentinelSet("valkey", directory(), replicas=count) as servers, servers.client() as admin:
         with servers.sentinel.client() as sentinel:
             sentinel.execute_command("SENTINEL", "SET", SERVICE, "down-after-milliseconds", 600_000)
         until(servers._is_whole, "the Sentinel knows the replica")
         servers.replicas[0].kill()
-        until(lambda: not admin.info("replication")["connected_slaves"], "the master is alone")
-        assert examined(servers.url, tmp_path)[1]["replicas"]["verdict"] == "warn"
+        until(lambda: admin.info("replication")["connected_slaves"] == count - 1, "the master has noticed")
+        assert examined(servers.url, tmp_path)[1]["replicas"]["verdict"] == verdict
         _, checks = examined(servers.url.replace(f"/{SERVICE}", f",127.0.0.1:1/{SERVICE}"), tmp_path)
     assert checks["replicas"]["verdict"] == "fail"
     assert "a majority of the Sentinels" in checks["replicas"]["remedy"]

@@ -1,4 +1,4 @@
-"""Without MIN_REPLICAS a write waits for one replica if there is one, and a dead replica stops no work."""
+"""Without MIN_REPLICAS a write waits for the replica if there is one, and a dead replica stops no work."""
 
 import asyncio
 import math

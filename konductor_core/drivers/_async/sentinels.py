@@ -87,11 +87,16 @@ class AsyncSentinels(SentinelList):
             raise HiddenMasterError("a Sentinel has promoted a replica, and does not name it")
         return self._address(*reply)
 
-    async def confirm(self, master: Target, until: float) -> bool:
-        """Return whether a majority of the Sentinels answers, and all of these see `master` as healthy and staying."""
+    async def confirm(self, master: Target, until: float, *, has_replica: bool = False) -> bool:
+        """Return whether a majority of the Sentinels sees `master` as healthy and staying, and no other disagrees.
 
-        async def confirms(host: Address, answer_by: float) -> bool:
-            return self._confirms(await self.ask(host, *MASTERS, until=answer_by), master)
+        Pass `has_replica` if a replica still follows the master. A Sentinel that only cannot reach the master then does
+        not count as disagreeing: one broken link between two nodes would otherwise stop all work.
+        """
+
+        async def confirms(host: Address, answer_by: float) -> bool | None:
+            answer = self._confirms(await self.ask(host, *MASTERS, until=answer_by), master)
+            return answer if has_replica else bool(answer)
 
         return await self._witnesses.agree(self.hosts, confirms, until)
 

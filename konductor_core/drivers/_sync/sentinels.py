@@ -88,11 +88,16 @@ class Sentinels(SentinelList):
             raise HiddenMasterError("a Sentinel has promoted a replica, and does not name it")
         return self._address(*reply)
 
-    def confirm(self, master: Target, until: float) -> bool:
-        """Return whether a majority of the Sentinels answers, and all of these see `master` as healthy and staying."""
+    def confirm(self, master: Target, until: float, *, has_replica: bool = False) -> bool:
+        """Return whether a majority of the Sentinels sees `master` as healthy and staying, and no other disagrees.
 
-        def confirms(host: Address, answer_by: float) -> bool:
-            return self._confirms(self.ask(host, *MASTERS, until=answer_by), master)
+        Pass `has_replica` if a replica still follows the master. A Sentinel that only cannot reach the master then does
+        not count as disagreeing: one broken link between two nodes would otherwise stop all work.
+        """
+
+        def confirms(host: Address, answer_by: float) -> bool | None:
+            answer = self._confirms(self.ask(host, *MASTERS, until=answer_by), master)
+            return answer if has_replica else bool(answer)
 
         return self._witnesses.agree(self.hosts, confirms, until)
 

@@ -42,8 +42,8 @@ class Survey:
         self._is_in_cluster = is_in_cluster
         self.eviction: Eviction | None = None
         """None if the server's policy evicts no keys, or the user allows that."""
-        self.has_replica = False
-        """True if the server, or else its cluster, has reported a replica."""
+        self.replica_count: int | None = None
+        """How many replicas the server, or else its cluster, has reported as online. None if it does not tell."""
 
     def is_due(self, call: Call, reply: list[Any]) -> bool:
         """Return whether a survey must follow this reply to a call."""
@@ -66,21 +66,21 @@ class Survey:
         if not options.allows_eviction:
             warn_of_eviction(connection.target, fields)
         self.eviction = eviction = None if options.allows_eviction else eviction_in(fields)
-        if options.replicas is None:
-            self.has_replica = self._has_replica(connection, key, fields, until)
+        if options.replicas != 0:
+            self.replica_count = self._count_replicas(connection, key, fields, until)
         self._pool.surveyed_at = began
         return eviction
 
-    def _has_replica(self, connection: Connection, key: str, info: dict[str, str], until: float) -> bool:
-        """Return whether the server has a replica that could take over. `info` has the fields of INFO, if any."""
+    def _count_replicas(self, connection: Connection, key: str, info: dict[str, str], until: float) -> int | None:
+        """Return how many replicas could take over, or None if that is hidden. `info` has the fields of INFO."""
         if self._is_in_cluster:
             row = slot_row(self._ask(connection, SLOTS.words, until) or [], key)
-            return row is not None and len(row) > 3  # the replicas follow the two slots and the master
+            return len(row) - 3 if row else None  # the replicas follow the two slots and the master
         if "connected_slaves" in info:
             # A replica has a field such as "slave0:ip=10.0.0.7,port=6379,state=online,…".
-            return any("state=online" in value for name, value in info.items() if name.startswith("slave"))
+            return sum("state=online" in value for name, value in info.items() if name.startswith("slave"))
         role = self._ask(connection, ("ROLE",), until)  # of a master: "master", its offset, its replicas
-        return bool(role and role[0] == "master" and role[2])
+        return len(role[2]) if role and role[0] == "master" else None
 
     def _ask(self, connection: Connection, words: Words, until: float) -> Any:  # noqa: ANN401 - any reply
         """Return the reply to a command, or None if the server does not offer it to this user."""

@@ -28,9 +28,9 @@ class Witnesses:
         self._silent_until: dict[Address, float] = {}
 
     def agree(self, witnesses: Sequence[Address], confirms: Callable[[Address, float], Any], until: float) -> bool:
-        """Return whether a majority of the witnesses answers, and every answer is yes.
+        """Return whether a majority of the witnesses says yes, and none says no.
 
-        `confirms(witness, until)` returns the answer of one witness, or raises `RedisError`.
+        `confirms(witness, until)` returns the answer of one witness, or None if it abstains, or raises `RedisError`.
         """
         now = boottime()
         silent = {witness for witness in witnesses if now < self._silent_until.get(witness, 0.0)}
@@ -41,12 +41,13 @@ class Witnesses:
                 break
             fair_share = (until - boottime()) / (len(witnesses) - asked_count)
             try:
-                if not confirms(witness, boottime() + min(ANSWER_TIMEOUT, fair_share)):
-                    return False
+                answer = confirms(witness, boottime() + min(ANSWER_TIMEOUT, fair_share))
             except RedisError as error:
                 reraise_interruption(error)  # do not swallow what a signal handler has raised
                 self._silent_until[witness] = boottime() + SILENT_FOR
             else:
+                if answer is False:
+                    return False
                 self._silent_until.pop(witness, None)
-                confirmations += 1
+                confirmations += bool(answer)
         return confirmations >= majority

@@ -42,6 +42,8 @@ class SentinelList:
         self.service = service
         self.failover_timeout = 0.0
         """Seconds for which to retry a call: none until a Sentinel has known the service."""
+        self.replica_count = 0
+        """How many replicas the last answer of a Sentinel has counted, or the master since, if that has more."""
         self._options = options
         self._switched: dict[Address, Address] = {}
         """The former master -> the new one, from the last `+switch-master`. It counts until `_switched_until`."""
@@ -97,11 +99,14 @@ class SentinelList:
         if self.service in services:
             self.failover_timeout = FAILOVER_TIMEOUT
             # `num-slaves` also counts dead replicas, and after a failover the former master.
-            self._no_replica_at = None if int(services[self.service]["num-slaves"]) else boottime()
+            self.replica_count = int(services[self.service]["num-slaves"])
+            self._no_replica_at = None if self.replica_count else boottime()
         return services.get(self.service)
 
-    def _confirms(self, reply: list[list[Any]], master: Target) -> bool:
+    def _confirms(self, reply: list[list[Any]], master: Target) -> bool | None:
         """Return whether a reply to SENTINEL MASTERS names `master`, as healthy and in no failover.
+
+        Return None if the Sentinel names `master` and is in no failover, but does not reach that server.
 
         A failover that has already promoted a replica counts only against the master that it has replaced. It goes on
         until the other replicas follow the new master, which may take minutes.
@@ -112,11 +117,11 @@ class SentinelList:
         is_named = self._address(service["ip"], service["port"]) == master
         if service.get("failover-state") in _PROMOTED_STATES:
             return not is_named
-        return (
-            is_named
-            and service["flags"] == "master"  # others are `s_down`, `disconnected` and `failover_in_progress`
-            and int(service["last-ok-ping-reply"]) <= MAX_PING_AGE_MS
-        )
+        flags = set(service["flags"].split(","))  # such as `o_down`, if a quorum agrees, and `failover_in_progress`
+        if not is_named or not flags <= {"master", "s_down", "disconnected"}:
+            return False
+        is_reached = flags == {"master"} and int(service["last-ok-ping-reply"]) <= MAX_PING_AGE_MS
+        return True if is_reached else None
 
     def _note_promotion(self, reply: list[list[Any]]) -> bool:
         """Return whether a reply to SENTINEL MASTERS names a master that its Sentinel has replaced, and note that."""

@@ -17,6 +17,7 @@ ANSWERS = {
     "replaced": {"flags": "master,failover_in_progress", "failover-state": "reconf_slaves"},
     "promoted": {"ip": "10.0.0.2", "flags": "s_down,master,failover_in_progress", "failover-state": "reconf_slaves"},
     "down": {"flags": "s_down,master"},
+    "condemned": {"flags": "s_down,o_down,master"},
     "unreached": {"last-ok-ping-reply": "4000"},
     "another": {"ip": "10.0.0.2"},
     "unknown": {"name": "other"},
@@ -57,6 +58,21 @@ def sentinels_that_say(*answers):
 def test_a_majority_must_answer_and_none_may_doubt(answers, is_confirmed):
     sentinels, _ = sentinels_that_say(*answers.split())
     assert sentinels.confirm(MASTER, math.inf) is is_confirmed
+
+
+@pytest.mark.parametrize(
+    "answers, is_confirmed",
+    [
+        ("down yes yes", True),
+        ("yes unreached yes", True),
+        ("yes down unreached", False),
+        ("yes down silent", False),
+        *[(f"yes yes {answer}", False) for answer in ("failover", "replaced", "condemned", "another", "unknown")],
+    ],
+)
+def test_while_a_replica_follows_a_minority_may_be_cut_off_from_the_master(answers, is_confirmed):
+    sentinels, _ = sentinels_that_say(*answers.split())
+    assert sentinels.confirm(MASTER, math.inf, has_replica=True) is is_confirmed
 
 
 def test_a_silent_sentinel_does_not_delay_every_call(monkeypatch):
