@@ -60,7 +60,9 @@ def persistence(probe: Probe) -> Finding:
         return _check_aof(info, probe.config("appendfsync"))
     save = probe.config("save")
     if save:
-        return doubtful(f"snapshots only (save {save}): a restart forgets what came after the last", _AOF_REMEDY)
+        # That is worse than no persistence: the controller notices an empty Redis and restores it, but not an old one.
+        message = f"snapshots only (save {save}): a crash brings back old data, and a lock can then get two holders"
+        return bad(message, _AOF_REMEDY)
     if save is None:
         return doubtful("AOF is off, and this user may not see whether there are snapshots (RDB)", _AOF_REMEDY)
     return doubtful("neither AOF nor snapshots: a restart forgets everything", _AOF_REMEDY)

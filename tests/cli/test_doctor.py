@@ -104,6 +104,13 @@ def test_only_appendfsync_always_keeps_every_grant(fresh_server, tmp_path, fsync
     assert ("set appendfsync always" in str(checks["persistence"].get("remedy"))) == (verdict == "warn")
 
 
+@pytest.mark.parametrize("appendonly, verdict", [("no", "fail"), ("yes", "ok")])
+def test_snapshots_without_aof_fail_because_a_restart_brings_back_old_data(fresh_server, tmp_path, appendonly, verdict):
+    server = fresh_server("valkey", options={"save": "3600 1", "appendonly": appendonly, "appendfsync": "always"})
+    result, checks = examined(server.url, tmp_path)
+    assert (checks["persistence"]["verdict"], result.code) == (verdict, 6 if verdict == "fail" else 0)
+
+
 def test_a_replica_that_grants_do_not_wait_for_is_a_warning(tmp_path: Path, fresh_server: FreshServer) -> None:
     master = fresh_server("valkey", tcp=True, options={"repl-diskless-sync-delay": "0"})
     fresh_server("valkey", options={"replicaof": f"127.0.0.1 {master.port}"})
