@@ -1,5 +1,5 @@
-#!lua name=konductor_9ba99fb767
-local LIBRARY = 'konductor_9ba99fb767'
+#!lua name=konductor_dcecf75b7f
+local LIBRARY = 'konductor_dcecf75b7f'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -8065,7 +8065,13 @@ local function call_off_wait(object, lease)
     wake(request_id, 'look')
   end
 end
-local function write_hash(lease_hash, lease, moment)
+local function end_of_member(lease, member)
+  if lease.grace and string.find(member, '^%S') then
+    return math.huge
+  end
+  return moment_after(tonumber(lease.ttl))
+end
+local function write_hash(lease_hash, lease)
   local fields = {request = '', shared = lease.remaining_members and '1'}
   for _, field in ipairs(FIELDS.holder) do
     fields[field] = lease[field]
@@ -8075,20 +8081,23 @@ local function write_hash(lease_hash, lease, moment)
   fields[pod_field], fields[uid_field], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
   call('UNLINK', lease_hash)
   records.write(lease_hash, fields)
+  local moment = end_of_member(lease, lease.uid or '')
   for _, member in ipairs(lease.remaining_members or {}) do
-    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
+    local member_ends = end_of_member(lease, member)
+    call('HSET', lease_hash, MEMBER .. member, end_of(member_ends))
+    moment = math.max(moment, member_ends)
   end
+  return moment
 end
 function lost_leases.bring_back(object, lease)
-  local moment = moment_after(tonumber(lease.ttl))
   local lease_hash = lease_key(object, lease.holder)
+  local moment = write_hash(lease_hash, lease)
   local longest_lease_before = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  write_hash(lease_hash, lease, moment)
   if lease.hold then
     hold_records.track({lock = object.id, holder = lease.holder}, NOW) -- so that the controller renews it
   end

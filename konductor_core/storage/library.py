@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_9ba99fb767"
+NAME: Final = "konductor_dcecf75b7f"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

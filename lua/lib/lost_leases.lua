@@ -92,8 +92,18 @@ local function call_off_wait(object, lease)
   end
 end
 
--- Writes the hash of a restored lease that ends at `moment`, without a TTL.
-local function write_hash(lease_hash, lease, moment)
+-- Returns when a member of a restored lease ends, whose name begins with the uid of its pod, if it has one.
+local function end_of_member(lease, member)
+  -- A status does not say which members of a bound lease have no end, and nothing renews those of scripts. So no member
+  -- in a pod gets an end, until it renews.
+  if lease.grace and string.find(member, '^%S') then
+    return math.huge
+  end
+  return moment_after(tonumber(lease.ttl))
+end
+
+-- Writes the hash of a restored lease, without a TTL. Returns when the lease ends.
+local function write_hash(lease_hash, lease)
   -- With an empty `request`, cancelling a request cannot end the lease. A `shared` lease has a field for each member.
   local fields = {request = '', shared = lease.remaining_members and '1'}
   for _, field in ipairs(FIELDS.holder) do
@@ -104,22 +114,25 @@ local function write_hash(lease_hash, lease, moment)
   fields[pod_field], fields[uid_field], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
   call('UNLINK', lease_hash)
   records.write(lease_hash, fields)
+  local moment = end_of_member(lease, lease.uid or '')
   for _, member in ipairs(lease.remaining_members or {}) do
-    call('HSET', lease_hash, MEMBER .. member, end_of(moment))
+    local member_ends = end_of_member(lease, member)
+    call('HSET', lease_hash, MEMBER .. member, end_of(member_ends))
+    moment = math.max(moment, member_ends)
   end
+  return moment
 end
 
--- Restores a lease for one more TTL. The caller stores `object.token`.
+-- Restores a lease for one more TTL, or if it is bound, without an end. The caller stores `object.token`.
 function lost_leases.bring_back(object, lease)
-  local moment = moment_after(tonumber(lease.ttl))
   local lease_hash = lease_key(object, lease.holder)
+  local moment = write_hash(lease_hash, lease)
   local longest_lease_before = object.span
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  write_hash(lease_hash, lease, moment)
   if lease.hold then
     hold_records.track({lock = object.id, holder = lease.holder}, NOW) -- so that the controller renews it
   end

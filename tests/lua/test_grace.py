@@ -4,9 +4,11 @@ import pytest
 
 from konductor_core import LeaseLost
 from konductor_core.controller.objects.recovered_state import recover, recover_keyed
+from konductor_core.flows.acquisition import binding
 from konductor_core.flows.maintenance import pulse
 from konductor_core.flows.maintenance.restore import restore
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.process import Owner
 from tests.lua.bench import NAMESPACE
 from tests.lua.conftest import real_bench
 from tests.support.servers import until
@@ -172,3 +174,39 @@ def test_a_restored_lease_outside_pods_ends_with_its_ttl(fake):
     beat(fake)
     fake.clock.advance(TTL)
     assert not is_taken(fake)
+
+
+def bound_member(bench, name, pod, number):
+    """Return the request of a script in a pod, which is a bound member of the lease `job`."""
+    request = bench.pod(pod, "job", f"semaphore/{name}", ttl_ms=TTL, client=f"client/{number}")
+    assert request.attempt().granted
+    owner = Owner(pod, f"uid-{pod}", "node", installation="blue")
+    assert bench.k.driver.run(binding.bind(request.spec.objects, "job", owner, TTL, member=request.spec.member))
+    return request
+
+
+@pytest.mark.parametrize("name", ["x", "x/key"])
+@pytest.mark.parametrize("pods", ["aa", "ab"], ids=["one pod", "two pods"])
+@pytest.mark.parametrize("first_leaves", ["before the loss", "after it"])
+def test_a_restored_lease_lasts_for_each_member_that_was_bound(fake, name, pods, first_leaves):
+    fake.semaphore(1, keyed="/" in name)
+    first, second = (bound_member(fake, name, pod, number) for number, pod in enumerate(pods))
+    if first_leaves == "before the loss":
+        first.leave()
+    lose_and_restore(fake, name)
+    if first_leaves == "after it":
+        first.leave()
+    fake.clock.advance(1_000 * TTL)
+    assert not fake.ask("rival", name=name).attempt().granted
+    second.leave()
+    assert fake.ask("rival", name=name).attempt().granted
+
+
+def test_a_member_outside_pods_still_expires_from_a_restored_lease_that_was_bound(fake):
+    fake.semaphore(1)
+    script = bound_member(fake, "x", "a", 0)
+    assert fake.ask("job", ttl_ms=TTL).attempt().granted
+    lose_and_restore(fake, "x")
+    script.leave()
+    fake.clock.advance(TTL)
+    assert fake.ask("rival").attempt().granted
