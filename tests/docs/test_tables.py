@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING
 
 from konductor_core import Konductor, errors
 from konductor_core.errors import KonductorError
+from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.flows.maintenance import presence
 from konductor_core.flows.maintenance.pod_arrivals import expect
+from konductor_core.flows.protocol import objects
 from konductor_core.settings.config import DEFAULT_URL, IN_CLUSTER_URL, SOURCES, Settings
 from konductor_core.settings.redis_url import IGNORED, OPTIONS
 from konductor_core.storage import keys
@@ -212,6 +214,8 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         until(lambda: not semaphore.status().in_use, "the lease has expired")
         seen |= _look(client)
         semaphore.delete()
+        k.driver.run(binding.bind(OF_POD.objects, "p", MARKED, 30_000))
+        k.driver.run(objects.delete(OF_POD.objects[0].parent, "cli", is_mirror=True))
         barrier.reset()
         seen |= _look(client)
     wanted = {words(row[0])[0] for row in rows(REDIS, "Keys") if row[1] != "channel"}

@@ -1,7 +1,5 @@
 """A failover may promote any replica. So a write waits for all of them, or else the witnesses confirm its master."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest
