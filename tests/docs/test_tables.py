@@ -10,7 +10,6 @@ from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.flows.maintenance import presence
 from konductor_core.flows.maintenance.pod_arrivals import expect
-from konductor_core.flows.protocol import objects
 from konductor_core.settings.config import DEFAULT_URL, IN_CLUSTER_URL, SOURCES, Settings
 from konductor_core.settings.redis_url import IGNORED, OPTIONS
 from konductor_core.storage import keys
@@ -98,8 +97,11 @@ def _is_of(row: list[str], kind: str) -> bool:
     return words(row[0]) != ["o"] or MARKS[kind] in row[2].split(" ") or f"`{MARKS[kind]}" in row[2]
 
 
-OF_KEYED = ("keyed", "keyttl", "defaultkeyttl", "newest", "reach", "resumes", "kept", "wanted")
+OF_KEYED = ("keyed", "keyttl", "defaultkeyttl", "newest", "reach", "resumes", "former", "kept", "wanted")
 """Further fields in the hashes of keyed objects and of keys."""
+
+BRIEF = {"konductor:{ns}:wake:<request>", "o:guard"}
+"""Lists on which clients block, so that they exist for no moment."""
 
 CONTROLLERS = (
     "restoring:<token>",
@@ -143,6 +145,15 @@ def _look(client: redis.Redis) -> set[str]:
     return found
 
 
+def _delete_bound_key(k: Konductor) -> None:
+    """Leave the bound lease of a key whose custom resource is deleted."""
+    key = keys.ObjectKeys("ns", Kind.MUTEX, "deleted", "a")
+    k.mutex("deleted").define(keyed=True, owner="cr/1")
+    k.driver.call(AcquireRequest((key,), (1,), "p", owner=MARKED).call("try"))
+    k.driver.run(binding.bind([key], "p", MARKED, 30_000))
+    k.mutex("deleted").delete("cr/1")
+
+
 def _compete(k: Konductor) -> None:
     """Leave a holder, a loser and a waiter at a mutex with `onConflict`."""
     k.mutex("m").define(on_conflict="KeepNewest")
@@ -161,12 +172,12 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
     seen = set()
     with Konductor(valkey_server.url, namespace="ns") as k, valkey_server.client(decode_responses=True) as client:
         semaphore, barrier, rounds = k.semaphore("s"), k.barrier("b"), k.barrier("rounds")
+        group, gate = k.waitgroup("g"), k.gate("ready")
         semaphore.define(permits=3)
         k.semaphore("keyed").define(permits=1, keyed=True)
         k.semaphore("keyed", key="a").acquire(ttl="1h")
         barrier.define(expected=2, timeout="1h", quorum=1)
         rounds.define(expected=1, cyclic=True)
-        group, gate = k.waitgroup("g"), k.gate("ready")
         group.define()
         group.add("a")
         group.add(count=2)
@@ -180,6 +191,7 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         both = keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "a"), keys.ObjectKeys("ns", Kind.SEMAPHORE, "s")
         k.driver.call(AcquireRequest(both, (1, 1), "both", owner=Owner()).call("wait"))
         _compete(k)
+        _delete_bound_key(k)
         waiters = [
             threading.Thread(target=lambda: semaphore.acquire(permits=3, holder="a").release()),
             threading.Thread(target=lambda: semaphore.acquire(permits=3, holder="b").release()),
@@ -214,13 +226,10 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         until(lambda: not semaphore.status().in_use, "the lease has expired")
         seen |= _look(client)
         semaphore.delete()
-        k.driver.run(binding.bind(OF_POD.objects, "p", MARKED, 30_000))
-        k.driver.run(objects.delete(OF_POD.objects[0].parent, "cli", is_mirror=True))
         barrier.reset()
         seen |= _look(client)
     wanted = {words(row[0])[0] for row in rows(REDIS, "Keys") if row[1] != "channel"}
-    brief = {"konductor:{ns}:wake:<request>", "o:guard"}  # blocked on: they are there for no moment
-    assert seen >= wanted - brief - {keys.INSTALLATION, keys.ELECTION} - {
+    assert seen >= wanted - BRIEF - {keys.INSTALLATION, keys.ELECTION} - {
         f"konductor:{{ns}}:{part}" for part in CONTROLLERS
     }
 
