@@ -118,6 +118,8 @@ class ApiPodLeases(AsyncPodLeases):
         asks_for_expiry = ttl is not None and to_ms(ttl) > 0
         if held.renewing and not (asks_for_expiry or held.grant.shown or lease.is_start):
             await self._bind(held, lease, is_new=existing is None)
+        if held in self._abandoned or held.state == RELEASED:
+            raise LeaseLost(f"{target} was given up by another request of its holder", hint="acquire it again")
         return held
 
     async def _bind(self, held: AsyncHeldLease, granted: AsyncLease, *, is_new: bool) -> None:

@@ -1,11 +1,13 @@
 """The locks of the local API last as long as their pod, where the pod's controller serves them."""
 
 import asyncio
+from functools import partial
 
 import pytest
 
 from konductor_core.errors import LeaseLost, Unavailable, WouldBlock
 from konductor_core.flows.acquisition import binding, leases
+from konductor_core.flows.protocol.steps import Sleep
 from konductor_core.storage import keys
 from konductor_core.values import process
 from konductor_core.values.durations import HEARTBEAT, SECOND
@@ -166,6 +168,28 @@ def test_two_requests_of_a_holder_at_once_get_one_lock(sandbox, keeper):
     work(sandbox, keeper, TTL)
     assert keeper.listed() == [(LOAD, "held")]
     assert is_bound(sandbox)
+
+
+def test_a_request_does_not_get_a_lock_that_another_request_has_given_up(sandbox, keeper, monkeypatch):
+    """The client of the first request hangs up during the binding, while the second request waits for its turn."""
+    bind, renew = binding.bind, keeper.pod_leases.renew
+
+    def bind_and_hang(*arguments, **options):
+        monkeypatch.setattr(binding, "bind", bind)
+        yield from bind(*arguments, **options)
+        yield Sleep(HOUR)
+
+    async def ask_twice():
+        ask = partial(keeper.pod_leases.acquire, LOAD, 1, holder="worker", renew=None)
+        first = asyncio.create_task(ask())
+        await asyncio.sleep(1)
+        monkeypatch.setattr(keeper.pod_leases, "renew", lambda *arguments: (first.cancel(), renew(*arguments))[1])
+        await ask()
+
+    monkeypatch.setattr(binding, "bind", bind_and_hang)
+    with pytest.raises(LeaseLost):
+        keeper.run(ask_twice())
+    assert (keeper.states(), sandbox.holders(), sandbox.losses) == ([], [], [])
 
 
 @pytest.mark.parametrize("event", ["nothing", "acquire", "renew", "restart", "checks"])
