@@ -128,7 +128,7 @@ class LeaseAuditor:
         return BOUND_INTERVAL_S if pod.is_bound else None
 
     async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
-        """Report a pod's lease of one object, or its loss, to the `LostLeaseHandler`.
+        """Report a pod's lease of one object, its loss or its release to the `LostLeaseHandler`.
 
         Return False if the lease is missing, and the object's history does not say why.
         """
@@ -160,6 +160,8 @@ class LeaseAuditor:
             return False
         if cause := cause_of(end_event):
             self._lost_leases.lose(pod, ref, cause)
+        elif end_event.type == "released":
+            self._lost_leases.note_release(pod, ref, end_event)
         return True
 
 

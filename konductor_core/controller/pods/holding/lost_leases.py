@@ -199,6 +199,17 @@ class LostLeaseHandler:
             self._held[uid][ref] = lease
             self._objects[ref].uids[lease.holder].add(uid)
 
+    def note_release(self, pod: Pod, ref: ObjectRef, event: Event) -> None:
+        """Record that a running pod has released its lease, as a history event shows, so that no restore revives it."""
+        if event.at_ms < pod.created_ms:
+            return  # the lease was that of an earlier pod with the same holder name
+        token = event.token or 0
+        if not self._has_held(pod.uid, ref):
+            self.hold(pod.uid, ref, event.holder or "", token)
+        known = self._held[pod.uid][ref]
+        if known.token <= token:  # else the pod has acquired again since the history was read
+            self._held[pod.uid][ref] = known._replace(has_ended=True)
+
     def _pod_changed(self, ref: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Forget a pod that is gone. Queue a pod that has lost a lease, if it must be stopped in its new state."""
         if before is not None and (after is None or after.uid != before.uid):

@@ -12,7 +12,7 @@ from konductor_core.values.durations import HOUR
 from tests.controller.wiring.bound import RUNNING, S, leading
 from tests.controller.wiring.gated import ON_NODE
 from tests.controller.wiring.replica import SOON, M, Replica, _without_sockets, lose_data
-from tests.controller.wiring.world import RUNS, containers, merged, ref
+from tests.controller.wiring.world import RUNS, containers, merged, pod_key, ref
 
 __all__ = ["_without_sockets"]
 
@@ -225,6 +225,59 @@ async def test_a_lease_that_has_ended_before_the_loss_does_not_come_back(world, 
     await replica.hear()
     await lose_data(world)
     assert is_free(world, lock)
+
+
+@pytest.mark.parametrize("lock", [M, KEY])
+@pytest.mark.parametrize("when", ["before the rollout", "during the rollout"])
+async def test_a_lease_that_its_pod_has_released_does_not_come_back_with_the_next_leader(world, lock, when):
+    replica = await leading(world, keyed=lock == KEY)
+    run(world, "b", acquire_mutex=lock.removeprefix("mutex/"), api="true")
+    world.hold(lock, "b")
+    await replica.hear()
+    if when == "during the rollout":
+        await world.stop()
+    world.handle(lock).release("b")
+    if when == "before the rollout":
+        await replica.hear()
+        await world.stop()
+    await pass_time(world, await Replica(world).lead(), 2)
+    await lose_data(world)
+    assert (is_free(world, lock), world.deleted()) == (True, [])
+
+
+async def test_a_pod_that_has_released_one_of_its_locks_keeps_the_other_with_the_next_leader(world):
+    replica = await leading(world)
+    await replica.apply(S, permits=1)
+    await world.stop()
+    run(world, "b", acquire_mutex="m", acquire_semaphore="s", api="true")
+    world.hold(f"{M} {S}", "b")
+    world.handle(M).release("b")
+    await Replica(world).lead()
+    await lose_data(world)
+    assert (is_free(world, M), is_free(world, S)) == (True, False)
+
+
+async def test_a_release_that_was_read_before_the_pod_acquired_again_does_not_count(world):
+    replica = await leading(world)
+    run(world, "b", acquire_mutex="m", api="true")
+    world.hold(M, "b")
+    world.handle(M).release("b")
+    (release,) = (event for event in world.handle(M).events() if event.type == "released")
+    world.hold(M, "b")
+    await replica.hear()
+    replica.controller.lost_leases.note_release(world.cache.pod(pod_key("b")), ref(M), release)
+    assert not replica.controller.lost_leases.has_ended("uid-b", ref(M))
+
+
+async def test_the_release_of_an_earlier_pod_of_the_same_name_does_not_count(world):
+    await without_controller(world)
+    world.hold(M, "db-0", uid="uid-earlier")
+    world.handle(M).release("db-0")
+    await world.wait(5)
+    run(world, "db-0", acquire_mutex="m", api="true")  # a failover has lost its grant
+    await Replica(world).lead()
+    await lose_data(world)
+    assert not is_free(world)
 
 
 async def test_a_lease_that_is_missing_from_an_object_made_since_the_loss_has_not_ended(world):
