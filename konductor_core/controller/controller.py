@@ -71,6 +71,7 @@ from konductor_core.controller.pods.reporting.start_progress import StartProgres
 from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
 from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolderChecker
 from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
+from konductor_core.controller.pods.waiting.outdated_pods import OutdatedPodDeleter
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
 from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.tenants.disabled_users import UserSuspender
@@ -242,8 +243,15 @@ class Controller:
         self.pod_failures = PodFailureReporter(cache, store, recorder)
         self.start_progress = StartProgressTracker(cache, self.stalls)
         self.pod_origins = PodOriginPublisher(cache, store)
+        self.outdated_pods = OutdatedPodDeleter(cache, api, recorder, self.state_reader)
         self.conditions = WaitForTracker(
-            cache, api, store, recorder, self.state_reader, on_end=self.pod_origins.note_waits
+            cache,
+            api,
+            store,
+            recorder,
+            self.state_reader,
+            outdated_pod_deleter=self.outdated_pods,
+            on_end=self.pod_origins.note_waits,
         )
         self.scheduling_gates = SchedulingGateController(
             cache, api, store, recorder, self.metrics.gated, nodes=self._nodes, conditions=self.conditions
@@ -314,7 +322,7 @@ class Controller:
     async def _work_without_redis(self) -> None:
         """Run the parts that look after pods while Redis is away or no replica leads, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            for part in (self.state_reader, self.conditions, self.redis_outage, self.ready_pods):
+            for part in (self.state_reader, self.conditions, self.outdated_pods, self.redis_outage, self.ready_pods):
                 tasks.create_task(keep_running(part.run, type(part).__name__))
             tasks.create_task(keep_running(self.scheduling_gates.run_without_redis, "removing scheduling gates"))
 

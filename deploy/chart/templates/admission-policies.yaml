@@ -85,7 +85,9 @@ spec:
         oldObject.metadata.?annotations['konductor.io/acquire-' + kind].hasValue())
     - name: mayBeOutdated
       expression: >-
-        oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait')
+        (oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait')
+        || (oldObject.?status.?phase.orValue('') == 'Pending'
+        && oldObject.spec.?initContainers.orValue([]).exists(container, container.name.startsWith('konductor-'))))
         && oldObject.metadata.?ownerReferences.orValue([]).exists(owner,
         owner.apiVersion == 'apps/v1' && owner.kind == 'StatefulSet' && owner.?controller.orValue(false))
     - name: releasesWhenReady
@@ -135,7 +137,8 @@ spec:
     - expression: request.operation != 'DELETE' || variables.mayBeStopped || variables.mayBeOutdated
       message: >-
         The controller may delete no pods but those whose annotations acquire permits, those with the annotation
-        konductor.io/on-lost=delete-pod or signal, and those of StatefulSets that wait behind its scheduling gate.
+        konductor.io/on-lost=delete-pod or signal, and those of StatefulSets that wait behind its scheduling gate
+        or are pending with its init containers.
 ---
 {{ include "konductor.policyBinding" (tuple . "controller" "konductor-controller-pods") }}
 ---

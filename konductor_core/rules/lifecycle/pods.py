@@ -82,6 +82,8 @@ class Containers(NamedTuple):
     """True while a pod with `early-release: ready` runs a container that may be migrating, even if one is `stuck`."""
     acquirer_runs: bool = False
     """True while the init container that acquires the pod's leases runs."""
+    waits_in: str = ""
+    """The init container of Konductor that has started and not succeeded, in a pod whose app has never started."""
 
     @property
     def runs_again(self) -> bool:
@@ -105,6 +107,7 @@ class Containers(NamedTuple):
             keeper_runs=_runs(keeper),
             keeper_has_restarted=bool(keeper.get("restartCount")),
             acquirer_runs=any(status.get("name") == ACQUIRER and _runs(status) for status in init_statuses),
+            waits_in="" if has_begun else next((status["name"] for status in init_statuses if _is_waiting(status)), ""),
         )
         if holding_init:  # an app that has run before a reboot must start again
             containers = containers._replace(has_started=False)
@@ -165,6 +168,13 @@ def _has_started(container: Json) -> bool:
     return _runs(container) or "terminated" in state or bool(container.get("restartCount"))
 
 
+def _is_waiting(container: Json) -> bool:
+    """Return whether an init container is one of Konductor's steps, and runs or is about to be tried again."""
+    name = container.get("name", "")
+    has_succeeded = (_state(container).get("terminated") or {}).get("exitCode") == 0
+    return is_own_container(name) and name != KEEPER and _has_started(container) and not has_succeeded
+
+
 def _state(container: Json) -> Json:
     return container.get("state") or {}
 
@@ -220,7 +230,7 @@ class Pod:
     lingering: tuple[str, ...] = ()
     """The containers that still run after the pod's main containers have ended."""
     revision: RevisionRef | None = None
-    """The revision of the pod's workload. None for a pod without `wait-for`."""
+    """The revision of the pod's workload. None unless the pod has `wait-for`, or is of a StatefulSet."""
     first_container: str = ""
     """The name of the app's first container."""
     has_stopped: bool = False
@@ -394,7 +404,7 @@ class Pod:
             unschedulable=_unschedulable(pod),
             exit_code_warning=exit_code_warning(pod, requested),
             lingering=_lingering(pod, requested),
-            revision=revision_of(pod) if requested.conditions else None,
+            revision=revision_of(pod) if requested.conditions or pod.controller.get("kind") == "StatefulSet" else None,
             first_container=pod.app_containers[0].get("name", "") if pod.app_containers else "",
             has_stopped=pod.has_stopped,
             has_vanished=pod.metadata.get("deletionGracePeriodSeconds") == 0 and pod.is_deleting,

@@ -26,6 +26,7 @@ from konductor_core.controller.objects.observed_state_reader import ObservedStat
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.faults import ErrorReporter
 from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
+from konductor_core.controller.pods.waiting.outdated_pods import OutdatedPodDeleter
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGateController
 from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
 from konductor_core.controller.watches.access import RULES
@@ -332,8 +333,15 @@ class World:
     def scheduling_gates(self):
         """Return that part. Its `state_reader` watch nothing: the test reports changes."""
         self.state_reader = ObservedStateReader(self.cache, self.api, self.store, AsyncMock(return_value=[]), ())
+        outdated_pods = OutdatedPodDeleter(self.cache, self.api, self.recorder, self.state_reader)
         self.conditions = WaitForTracker(
-            self.cache, self.api, self.store, self.recorder, self.state_reader, on_end=Mock()
+            self.cache,
+            self.api,
+            self.store,
+            self.recorder,
+            self.state_reader,
+            outdated_pod_deleter=outdated_pods,
+            on_end=Mock(),
         )
         parts = self.cache, self.api, self.store, self.recorder, Mock()
         return SchedulingGateController(*parts, nodes=self.nodes, conditions=self.conditions)

@@ -51,8 +51,8 @@ async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
     return ""
 
 
-async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
-    """Delete a gated pod, provided that it has not changed, and so has not started.
+async def delete_waiting_pod(api: KubernetesClient, pod: Pod) -> str:
+    """Delete a waiting pod, provided that it has not changed, and so is not known to have started.
 
     Return the API's error message if it refuses, and otherwise an empty string. Raises `Conflict` if the pod has
     changed.

@@ -3,7 +3,7 @@
 import asyncio
 
 from konductor_core.values.durations import PARKED_TTL, SECOND
-from tests.controller.wiring.waiting.revisions import owned_by, revision
+from tests.controller.wiring.waiting.revisions import OF_RELEASE_2, OF_RELEASE_3, WEB, create, owned_by, revision
 from tests.controller.wiring.waiting.shop import set_job
 from tests.controller.wiring.world import FORCE_DELETED
 
@@ -253,6 +253,22 @@ async def lost_node(cluster):
         cluster.world.change_pod(name, FORCE_DELETED)
 
 
+async def dropped_lock(cluster):
+    """A StatefulSet's pod waits for a lock that the next release has dropped, and makes room for that release."""
+    await cluster.apply("mutex/m")
+    cluster.world.hold(f"mutex/m{cluster.key}", "rival", pod="", uid="")
+    create(cluster.world, WEB, OF_RELEASE_2)
+    of_release = revision(cluster.world, "StatefulSet", 2)
+    cluster.add_pod("web-0", of_release, acquire_mutex="m", after=["never"], ends="deleted", **BARE)
+    await asyncio.sleep(30)
+    create(cluster.world, WEB, OF_RELEASE_3)
+    await cluster.reached("deleted", "web-0")
+    # If no replica leads at the deletion, the pod's request for a key stays queued. It must not delay the next pod.
+    cluster.add_pod("next", acquire_mutex="m", after=["rival"], **BARE)
+    cluster.finish("rival")
+    cluster.world.handle(f"mutex/m{cluster.key}").force_release("rival")
+
+
 STORIES = [
     long_queue,
     stages,
@@ -269,4 +285,5 @@ STORIES = [
     deletions,
     silent_holder,
     lost_node,
+    dropped_lock,
 ]

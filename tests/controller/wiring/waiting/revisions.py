@@ -9,6 +9,19 @@ MIGRATE = ObjectRef("Job", "etl", "migrate")
 RESTARTED = {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "2027-01-01T00:00:00Z"}}}
 NEW_IMAGE = {"spec": {"containers": [{"image": "shop:2"}]}}
 WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet"]
+WEB = ObjectRef("StatefulSet", "etl", "web")
+OF_RELEASE_3 = {
+    "metadata": {"name": "web", "namespace": "etl", "uid": "uid-web", "generation": 3},
+    "spec": {
+        "replicas": 2,
+        "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}},
+        "template": {"metadata": {"annotations": {"konductor.io/wait-for": "job/migrate"}}},
+    },
+    "status": {"observedGeneration": 3, "currentRevision": "web-1", "updateRevision": "web-3", "currentReplicas": 1},
+}
+OF_RELEASE_2 = merged(
+    OF_RELEASE_3, {"metadata": {"generation": 2}, "status": {"observedGeneration": 2, "updateRevision": "web-2"}}
+)
 
 
 def now(world):

@@ -3,31 +3,20 @@
 import pytest
 
 from konductor_core.kube_client import Forbidden
+from konductor_core.pods.annotations import ACQUIRER, KEEPER
+from konductor_core.rules.lifecycle.stateful_sets import judge_outdated
 from konductor_core.rules.wait_for.revisions import RevisionRef
-from konductor_core.rules.wait_for.stateful_sets import judge_outdated
 from konductor_core.values.identity import ObjectRef
+from tests.controller.wiring.bound import GATED
+from tests.controller.wiring.gated import ON_NODE, rival_holds
 from tests.controller.wiring.replica import Replica, _without_sockets
-from tests.controller.wiring.waiting.revisions import SOON, create, revision
+from tests.controller.wiring.waiting.revisions import OF_RELEASE_2, OF_RELEASE_3, SOON, WEB, create, revision
 from tests.controller.wiring.waiting.shop import DB, database, job, starts
-from tests.controller.wiring.world import DELETING, merged
+from tests.controller.wiring.world import DELETING, RUNS, merged
 
 __all__ = ["_without_sockets"]
 
 pytestmark = pytest.mark.skipping_loop
-
-WEB = ObjectRef("StatefulSet", "etl", "web")
-OF_RELEASE_3 = {
-    "metadata": {"name": "web", "namespace": "etl", "uid": "uid-web", "generation": 3},
-    "spec": {
-        "replicas": 2,
-        "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}},
-        "template": {"metadata": {"annotations": {"konductor.io/wait-for": "job/migrate"}}},
-    },
-    "status": {"observedGeneration": 3, "currentRevision": "web-1", "updateRevision": "web-3", "currentReplicas": 1},
-}
-OF_RELEASE_2 = merged(
-    OF_RELEASE_3, {"metadata": {"generation": 2}, "status": {"observedGeneration": 2, "updateRevision": "web-2"}}
-)
 
 
 def strategy(**fields):
@@ -150,3 +139,118 @@ async def test_a_refused_deletion_is_a_warning_also_while_the_job_runs(world):
     create(world, WEB, OF_RELEASE_3)
     await world.wait(SOON)
     assert "kubectl -n etl delete pod web-1" in world.events()[-1]["message"]
+
+
+# ---- locks and latches
+
+SETTLED = 10 + SOON
+WAITER = "konductor-wait-barrier-b"
+SUCCEEDED = {"terminated": {"exitCode": 0}}
+NEXT = {"waiting": {"reason": "PodInitializing"}}
+
+
+def on_node(states, app=NEXT, **of_all):
+    """Return the patch of a scheduled pod whose init containers have these states."""
+    statuses = [{"name": name, "state": state, **of_all} for name, state in states.items()]
+    status = {"initContainerStatuses": statuses, "containerStatuses": [{"name": "app", "state": app, **of_all}]}
+    return merged(ON_NODE, {"spec": {"initContainers": [{"name": name} for name in states]}, "status": status})
+
+
+WAITS = {
+    "a lock in an init container": (on_node({KEEPER: RUNS, ACQUIRER: RUNS}), {"acquire_mutex": "m"}),
+    "a lock after its own init container": (on_node({"own": SUCCEEDED, ACQUIRER: RUNS}), {"acquire_mutex": "m"}),
+    "a lock after wait-for": (on_node({ACQUIRER: RUNS}), {"acquire_mutex": "m", "wait_for": "job/migrate"}),
+    "a latch in an init container": (on_node({WAITER: RUNS}), {"wait_barrier": "b"}),
+    "a latch after a timeout": (on_node({WAITER: {"terminated": {"exitCode": 3}}}), {"wait_barrier": "b"}),
+    "a lock behind the gate": (GATED, {"acquire_mutex": "m", "wait_mode": "schedule"}),
+    "a key behind the gate": (GATED, {"acquire_mutex": "tables/orders", "wait_mode": "schedule"}),
+    "a lock without a sidecar": (GATED, {"acquire_mutex": "m", "sidecar": "false"}),
+    "a latch behind the gate": (GATED, {"wait_barrier": "b", "wait_mode": "schedule"}),
+}
+
+
+async def waiting_release(world, patch, annotations, *, leads=True):
+    """Let both pods of release 2 wait, for longer than a deletion would take."""
+    replica = Replica(world)
+    await (replica.lead() if leads else replica.stand_by())
+    world.handle("mutex/m").define()
+    rival_holds(world)
+    create(world, WEB, OF_RELEASE_2)
+    for name in ("web-0", "web-1"):
+        world.add_pod(name, revision(world, "StatefulSet", 2), patch, phase="Pending", **annotations)
+    await world.wait(60)
+    assert world.deleted() == []
+
+
+def outdated_events(world):
+    return [(event["type"], event["message"]) for event in world.events() if event["reason"] == "PodOutdated"]
+
+
+@pytest.mark.parametrize("patch, annotations", WAITS.values(), ids=WAITS)
+async def test_the_next_release_deletes_the_pods_that_wait_for(world, patch, annotations):
+    await waiting_release(world, patch, annotations)
+    create(world, WEB, OF_RELEASE_3)
+    await world.wait(SETTLED)
+    assert world.deleted() == ["uid-web-0", "uid-web-1"]
+    assert [(kind, "has moved on" in message) for kind, message in outdated_events(world)] == [("Normal", True)] * 2
+
+
+async def test_a_standby_deletes_the_pods_while_redis_is_down(world):
+    await waiting_release(world, *WAITS["a lock in an init container"], leads=False)
+    world.store.is_down = True
+    create(world, WEB, OF_RELEASE_3)
+    await world.wait(SETTLED)
+    assert world.deleted() == ["uid-web-0", "uid-web-1"]
+
+
+async def test_the_next_controller_deletes_a_pod_that_was_outdated_before_its_start(world):
+    await waiting_release(world, *WAITS["a latch in an init container"])
+    await world.stop()
+    create(world, WEB, OF_RELEASE_3)
+    await Replica(world).lead()
+    await world.wait(SETTLED)
+    assert world.deleted() == ["uid-web-0", "uid-web-1"]
+
+
+PASSED = {
+    "migrates": on_node({KEEPER: RUNS, ACQUIRER: SUCCEEDED, "migrate": RUNS}),
+    "runs an init container before its wait": on_node({"own": RUNS, ACQUIRER: NEXT}),
+    "runs its app": on_node({KEEPER: RUNS, ACQUIRER: SUCCEEDED}, app=RUNS),
+    "acquires again after a reboot": on_node({ACQUIRER: RUNS}, restartCount=1),
+}
+
+
+@pytest.mark.parametrize("patch", PASSED.values(), ids=PASSED)
+@pytest.mark.parametrize("watched", [True, False])
+async def test_a_pod_stays_that_the_kubelet_reports_just_after_the_release_as_one_that(world, patch, watched):
+    await waiting_release(world, *WAITS["a lock in an init container"])
+    create(world, WEB, OF_RELEASE_3)
+    await world.wait(SOON)
+    world.change_pod("web-0", patch, watched=watched)
+    await world.wait(60)
+    assert world.deleted() == ["uid-web-1"]
+
+
+@pytest.mark.parametrize("why, kind", [("OnDelete", "Normal"), ("a policy", "Warning")])
+async def test_a_pod_that_waits_for_a_lock_and_must_stay_gets_the_remedy(world, why, kind):
+    await waiting_release(world, *WAITS["a lock in an init container"])
+    world.api.refusals["delete Pod"] = Forbidden("cannot delete pods: a policy", 403)
+    create(world, WEB, merged(OF_RELEASE_3, strategy(type="OnDelete") if why == "OnDelete" else {}))
+    await world.wait(300)
+    remedies = [event for event in outdated_events(world) if "kubectl -n etl delete pod web-1" in event[1]]
+    assert [(event_kind, why in message) for event_kind, message in remedies] == [(kind, True)]
+    world.api.refusals.clear()
+    await world.wait(60 + SOON)
+    assert len(world.deleted()) == (0 if why == "OnDelete" else 2)
+
+
+async def test_stateful_sets_are_neither_polled_nor_watched_for_longer_than_their_pods_wait(world):
+    await waiting_release(world, *WAITS["a lock in an init container"])
+    reads = world.api.calls.count("get StatefulSet")
+    await world.wait(600)
+    assert world.api.calls.count("get StatefulSet") == reads
+    assert WEB in world.cache.workloads.items
+    world.change_pod("web-0", PASSED["runs its app"])
+    world.remove_pod("web-1")
+    await world.wait(600)
+    assert WEB not in world.cache.workloads.items

@@ -7,6 +7,6 @@ Begin with `tracker`, which connects the other modules:
 - `records` reads and writes WaitRecords. `outcome_recorder` stores what Jobs did, for gated pods, for the pod
   templates that `template_watcher` finds, and for the runs of CronJobs that `cron_job_runs` finds. `record_adopter`
   and `record_collector` look after restored and needless records.
-- `reports` says why pods wait, and `outdated_pods` deletes the pods that block a StatefulSet's rollout.
+- `reports` says why pods wait.
 - `started_pods` is the command `record-started`.
 """

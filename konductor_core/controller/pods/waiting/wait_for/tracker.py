@@ -23,7 +23,6 @@ from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECO
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
 from konductor_core.controller.pods.waiting.wait_for.outcome_recorder import OutcomeRecorder
-from konductor_core.controller.pods.waiting.wait_for.outdated_pods import OutdatedPodDeleter
 from konductor_core.controller.pods.waiting.wait_for.pod_records import RecordResolver, own_revision
 from konductor_core.controller.pods.waiting.wait_for.record_adopter import RecordAdopter
 from konductor_core.controller.pods.waiting.wait_for.record_collector import RecordCollector
@@ -45,6 +44,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
     from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.waiting.outdated_pods import OutdatedPodDeleter
     from konductor_core.controller.watches.cluster_cache import AwaitedObject, ClusterCache
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.rules.lifecycle.pods import Pod
@@ -85,6 +85,7 @@ class WaitForTracker:
         recorder: EventRecorder,
         state_reader: ObservedStateReader,
         *,
+        outdated_pod_deleter: OutdatedPodDeleter,
         on_end: OnEnd,
     ) -> None:
         self._store = store
@@ -112,7 +113,7 @@ class WaitForTracker:
         )
         self._record_adopter = RecordAdopter(cache, api, records)
         self._record_collector = RecordCollector(cache, api, jobs, records)
-        self._outdated_pod_deleter = OutdatedPodDeleter(cache, api, recorder)
+        self._outdated_pod_deleter = outdated_pod_deleter
         self._reporter = WaitReporter(api, store, recorder, on_end)
         self._tracked: dict[ObjectRef, _TrackedPod] = {}
         self._pods_by_family: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)

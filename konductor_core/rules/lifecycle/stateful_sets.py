@@ -1,4 +1,4 @@
-"""Decides whether to delete a StatefulSet's pod that has an unmet `wait-for` and an outdated revision. Does no I/O.
+"""Decides whether to delete a StatefulSet's pod that waits, and has an outdated revision. Does no I/O.
 
 Kubernetes does not update a StatefulSet's pod that is not ready. If `db-0` waits for a failed migration, it would
 therefore block the corrected release.
@@ -18,8 +18,10 @@ __all__ = ["Outdated", "judge_outdated"]
 class Outdated(NamedTuple):
     """The verdict that a pod's StatefulSet has moved on to another revision."""
 
+    stateful_set: str
+    """The StatefulSet, as in `statefulset/db`."""
     newer: str
-    """The name of that revision."""
+    """The name of the revision that the StatefulSet has moved on to."""
     remedy: str = ""
     """What the user must do, if the pod has to stay until then. Empty if the pod can be deleted."""
 
@@ -43,10 +45,12 @@ def judge_outdated(pod: str, revision: RevisionRef, body: Json) -> Outdated | No
     strategy = mapping(workload.spec, "updateStrategy")
     name = f"statefulset/{workload.name}"
     if strategy.get("type") == "OnDelete":
-        return Outdated(newer, f"{name} has the strategy OnDelete: kubectl -n {workload.namespace} delete pod {pod}")
+        return Outdated(
+            name, newer, f"{name} has the strategy OnDelete: kubectl -n {workload.namespace} delete pod {pod}"
+        )
     rolling_update = strategy.get("rollingUpdate")
     # Kubernetes recreates the pods below the partition from `currentRevision`. Deleting one of them could loop.
     partition = workload.count("currentReplicas") if rolling_update is None else rolling_update.get("partition") or 0
     if position < partition and workload.status.get("currentRevision") != newer:
-        return Outdated(newer, f"set spec.updateStrategy.rollingUpdate.partition of {name} to {position}")
-    return Outdated(newer)
+        return Outdated(name, newer, f"set spec.updateStrategy.rollingUpdate.partition of {name} to {position}")
+    return Outdated(name, newer)
