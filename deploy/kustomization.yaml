@@ -16,6 +16,7 @@ resources:
 - base/controller-rbac.yaml
 - base/controller.yaml
 - base/disruption.yaml
+- base/gated-pods-policy.yaml
 - base/ignored-namespaces-policy.yaml
 - base/networkpolicies.yaml
 - base/pod-policy.yaml

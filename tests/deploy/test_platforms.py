@@ -123,3 +123,17 @@ def test_a_number_in_extra_env_becomes_the_text_that_kubernetes_needs():
     given = "controller.extraEnv[0].name=KONDUCTOR_WORKERS,controller.extraEnv[0].value=16"
     (container,) = pods(documents(template(CHART, "--set", given)))["konductor-controller"]["spec"]["containers"]
     assert container["env"][-1] == {"name": "KONDUCTOR_WORKERS", "value": "16"}
+
+
+def test_the_policy_for_gated_pods_spares_a_bypass_and_goes_with_the_release():
+    rendered = documents(template(CHART))
+    policy, binding = (each for each in rendered if each["metadata"]["name"] == "konductor-gated-pods")
+    constraints = policy["spec"]["matchConstraints"]
+    (webhook, *_) = named(rendered, "MutatingWebhookConfiguration", "konductor-webhook")["webhooks"]
+    (opt_out,) = constraints["namespaceSelector"]["matchExpressions"]
+    assert opt_out["key"] == "konductor.io/enabled"
+    assert opt_out in webhook["namespaceSelector"]["matchExpressions"]
+    assert [(rule["operations"], rule["resources"]) for rule in constraints["resourceRules"]] == [
+        (["UPDATE"], ["pods"])
+    ]
+    assert not any("annotations" in each["metadata"] for each in (policy, binding))  # as helm.sh/resource-policy
