@@ -1,7 +1,5 @@
 """No pod waits for ever after a change of its template or of its annotations."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 
