@@ -5,6 +5,7 @@ from itertools import combinations
 import pytest
 from click.testing import CliRunner
 
+from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from tests.e2e.scenarios.__main__ import choose, main
 from tests.e2e.scenarios.manifests import Manifests
 from tests.e2e.scenarios.runner import waves
@@ -62,6 +63,10 @@ def test_wait_for_is_the_only_wait_of_the_second_step():
         ("sidecar=not-in-rivals early-release=ready", "early-release", None, "ready"),
         ("sidecar=not-in-run early-release=ready", "sidecar", None, None),
         ("acquire-for=init on-lost=continue", "on-lost", "continue", "continue"),
+        ("locked-by=api", "api", "true", None),
+        ("locked-by=api", "acquire-mutex", None, "staging"),
+        ("locked-by=script", "api", None, None),
+        ("locked-by=script", "acquire-mutex", None, "staging"),
         ("acquire-for=init on-lost=delete-pod", "on-lost", None, None),
     ],
 )
@@ -71,6 +76,15 @@ def test_annotations_fit_the_containers_of_each_run(values, name, of_run, of_riv
     for step, expected in ((scenario.deploy, of_run), (scenario.newer[0], of_rival)):
         annotations = manifests.job(step)["spec"]["template"]["metadata"]["annotations"]
         assert annotations.get(f"konductor.io/{name}") == expected
+
+
+@pytest.mark.parametrize("owner", ["api", "script"])
+def test_the_pods_of_an_app_that_locks_itself_have_valid_annotations(owner):
+    for scenario in at_random(1, 40, {"locked-by": owner}):
+        manifests = Manifests(scenario, "ns", "host" if scenario["shared"] == "yes" else "ns", "", "node", "batch")
+        for step in (scenario.deploy, scenario.test):
+            annotations = manifests.job(step)["spec"]["template"]["metadata"]["annotations"]
+            assert not ParsedAnnotations.from_annotations(annotations).acquires
 
 
 def test_each_scenario_is_in_one_wave_of_its_own_outage_that_fits_the_cluster():

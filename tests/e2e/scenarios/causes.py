@@ -49,7 +49,7 @@ def has_traceable_wait(stage: Stage) -> bool:
     """Tell whether a pod waits in a way that Konductor can follow to an app."""
     # Guarantee "Stalled waits produce Events and alerts": "Work for which nothing waits is not reported as stalled."
     scenario = stage.scenario
-    waiting = {stage.step_of(pod) for pod in stage.living_pods() if pods.is_waiting(pod)}
+    waiting = {stage.step_of(pod) for pod in stage.living_pods() if stage.is_waiting(pod)}
     # Guarantee "Keys are independent": "The first use creates a key; reading does not."
     # A gate only reads, so no key exists that could list the participants.
     if scenario.has_gate_on_barrier and scenario.deploy.arrives_at not in stage.phases():
@@ -64,7 +64,7 @@ def lacks_room(stage: Stage) -> bool:
 
 def has_waiter_in_the_way(stage: Stage) -> bool:
     """Tell whether a pod that waits has the room that a pod of a hold needs."""
-    waiting = [stage.step_of(pod) for pod in stage.living_pods() if pods.is_waiting(pod)]
+    waiting = [stage.step_of(pod) for pod in stage.living_pods() if stage.is_waiting(pod)]
     return stage.scenario["hold"] != "none" and lacks_room(stage) and any(map(stage.scenario.is_large, waiting))
 
 
@@ -84,7 +84,7 @@ def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
     if scenario["event"] == "barrier-failed" and stage.phases().get(scenario.test.ends_with) == "Failed":
         yield Planted("barrier", "too late")
     superseded = superseded_runs(stage)
-    if any(stage.step_of(pod).run in superseded and pods.is_waiting(pod) for pod in living):
+    if any(stage.step_of(pod).run in superseded and stage.is_waiting(pod) for pod in living):
         yield Planted("superseded", "(?i)superseded")
     for submission in filter(None, map(stage.latest, (scenario.deploy, scenario.test))):
         if RUN not in superseded and not stage.is_given_up and submission.step not in stage.set_aside:

@@ -29,7 +29,7 @@ def _target(stage: Stage) -> tuple[Submission, Document]:
     for step in (stage.scenario.chosen, stage.scenario.deploy, stage.scenario.test):
         submission = stage.latest(step)
         if submission and (active := list(filter(jobs.is_active, stage.pods_of(submission)))):
-            return submission, max(active, key=pods.is_granted)
+            return submission, max(active, key=lambda pod: (pods.is_granted(pod), not stage.is_waiting(pod)))
     raise NoTargetError
 
 
@@ -161,9 +161,10 @@ async def revoke_lease(stage: Stage) -> None:
     name, lease = await _lease_of_target(stage)
     revoked = pods.named_in([lease])
     losers = {attempt for attempt in stage.apps.working if attempt.pod in revoked}
+    losers = {attempt for attempt in losers if stage.scenario.is_stopped_after_loss(attempt.step)}
     stage.record(Revoked(revoked))
     assert await stage.koncli("force-release", stage.scenario.lock, lease["holder"]) == 0
-    if stage.scenario["on-lost"] != "continue" and not await stage.until(lambda: losers <= stage.apps.signalled):
+    if not await stage.until(lambda: losers <= stage.apps.signalled):
         stage.record(Finding(1, "not-stopped", f"on-lost has not stopped {name}"))
 
 

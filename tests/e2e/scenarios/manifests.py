@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e import cluster
-from tests.e2e.scenarios.recorder import APP, LABEL, READINESS_PROBE
+from tests.e2e.scenarios import own_locks
+from tests.e2e.scenarios.recorder import LABEL, READ_GRANT_FILES, READINESS_PROBE, WORK
 from tests.e2e.scenarios.steps import RUN
 
 if TYPE_CHECKING:
@@ -16,6 +17,8 @@ MISSING_IMAGE: Final = "localhost/missing:1"
 JOB_UID: Final = "batch.kubernetes.io/controller-uid"
 INIT_APP: Final = "work"
 """The name of the recorded app where it is an init container."""
+LOCKS_ITSELF: Final = "locks-itself"
+"""The label of a pod whose app locks through the local API or with koncli."""
 _FIELDS: Final = {
     "SCENARIO": "metadata.namespace",
     "POD": "metadata.name",
@@ -97,7 +100,11 @@ class Manifests:
         if scenario.traits.works_in_init:
             spec |= {"initContainers": [app], "containers": [app | {"command": ["true"], "env": []}]}
             app["name"] = INIT_APP
-        app["command"] = ["bash", "--posix", "-c", APP]
+        before, after = READ_GRANT_FILES, ""
+        if scenario.locks_itself(step):
+            before, after = own_locks.commands(scenario, step, self.host)
+            labels[LOCKS_ITSELF] = "true"
+        app["command"] = ["bash", "--posix", "-c", f"{before}{WORK}{after}exit $code\n"]
         if scenario.releases_when_ready(step):
             app["readinessProbe"] = READINESS_PROBE
             annotations["early-release"] = "ready"
@@ -135,7 +142,18 @@ class Manifests:
         elif scenario.hold_of(step) == "barrier":
             annotations["hold-until"] = step.ends_with.removesuffix(f"/{step.run}")
         annotations |= scenario.traits.annotations
+        if scenario.locks_itself(step):
+            return _without_acquires(annotations, has_api=scenario.locked_by(step) == "api")
         return annotations if scenario.has_sidecar(step) else _without_sidecar(annotations)
+
+
+def _without_acquires(annotations: dict[str, str], *, has_api: bool) -> dict[str, str]:
+    names = {"run", "arrive-barrier", "arrive-on", "wait-barrier", "wait-gate", "wait-for"}
+    if annotations.keys() & {"wait-barrier", "wait-gate", "wait-for"}:
+        names.add("wait-mode")
+    if has_api:
+        names |= {"api", "acquire-namespace"}
+    return {name: value for name, value in (annotations | {"api": "true"}).items() if name in names}
 
 
 def _without_sidecar(annotations: dict[str, str]) -> dict[str, str]:

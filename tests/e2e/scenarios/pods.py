@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from tests.e2e.scenarios.manifests import INIT_APP, JOB_UID
+from tests.e2e.scenarios.manifests import INIT_APP, JOB_UID, LOCKS_ITSELF
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
@@ -36,7 +36,14 @@ def is_ready(pod: Document) -> bool:
 
 def is_waiting(pod: Document) -> bool:
     """Tell whether Konductor holds the pod back, by a scheduling gate or an init container."""
-    return bool(pod["spec"].get("schedulingGates")) or "running" in _status(pod, "konductor-acquire").get("state", {})
+    return bool(pod["spec"].get("schedulingGates")) or any(
+        status["name"].startswith(("konductor-acquire", "konductor-wait")) and "running" in status["state"]
+        for status in pod["status"].get("initContainerStatuses", [])
+    )
+
+
+def locks_itself(pod: Document) -> bool:
+    return LOCKS_ITSELF in pod["metadata"]["labels"]
 
 
 def is_being_stopped(pod: Document) -> bool:
@@ -68,6 +75,9 @@ def states(pod: Document) -> Document:
 
 
 def is_granted(pod: Document) -> bool:
+    """Tell whether the pod has got past all that its annotations ask for."""
+    if locks_itself(pod):
+        return bool(app_state(pod).keys() & {"running", "terminated"})
     annotations = pod["metadata"]["annotations"]
     if annotations.get("konductor.io/sidecar") == "false" or annotations.get("konductor.io/early-release") == "ready":
         return not pod["spec"].get("schedulingGates")

@@ -16,18 +16,20 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
 LABEL: Final = "konductor-scenarios"
-APP: Final = """\
-exec 3<>/dev/tcp/$RECORDER/7000
+READ_GRANT_FILES: Final = """\
 slots=`cat /var/run/konductor/grants/*/slot 2>/dev/null`
 token=`cat /var/run/konductor/grants/*staging/{,eu/}token 2>/dev/null`
+"""
+WORK: Final = """\
+exec 3<>/dev/tcp/$RECORDER/7000
 trap 'echo term >&3' TERM
 echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} ${token:--} $slots >&3
 listen() { until read -r code <&3; do [ $? -gt 128 ] || exit 1; done; }
 listen
 if [ $code = ready ]; then echo ready >&3; : >/dev/shm/ready; listen; fi
 echo end $code >&3
-exit $code
 """
+"""The middle of each app. It needs `token` and `slots`, and sets the `code` with which the app is to exit."""
 READINESS_PROBE: Final = {
     "exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]},
     "periodSeconds": 2,

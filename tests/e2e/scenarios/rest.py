@@ -124,7 +124,7 @@ def _stands_still(stage: Stage, pod: Document) -> bool:
         return any(stage.scenario.is_large(stage.step_of(other)) for other in placed)
     if pods.lacks_image(pod):
         return not stage.apps.is_fixed
-    return pods.is_waiting(pod)
+    return stage.is_waiting(pod)
 
 
 def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -> Iterator[Motion]:
@@ -142,7 +142,7 @@ def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -
         yield Motion(f"{name} is ready, and has not released", 45)
     for pod in stage.living_pods():
         name = pods.name(pod)
-        if pods.is_waiting(pod) and not _is_behind_deploy(stage, pod) and name not in queued | replacements:
+        if stage.is_waiting(pod) and not _is_behind_deploy(stage, pod) and name not in queued | replacements:
             yield Motion(f"{name} has neither queued nor started: {pods.states(pod)}", 45)
         if name in holding and queued and (pods.lacks_image(pod) or pods.is_unschedulable(pod)):
             yield Motion(f"{name} has kept permits that it cannot use", 20, needs_cpu=False)

@@ -202,7 +202,7 @@ class Order:
         """Tell whether it was Konductor that sent TERM."""
         state = self._state
         if attempt.pod in state.revoked:
-            return state.scenario["on-lost"] != "continue"
+            return state.scenario.is_stopped_after_loss(attempt.step)
         return attempt.pod in state.overdue or self._is_replaced(attempt.submission)
 
     def _is_replaced(self, submission: Submission) -> bool:

@@ -66,6 +66,18 @@ class Scenario:
     def has_sidecar(self, step: Step) -> bool:
         return step.run not in self.traits.without_sidecar
 
+    def locked_by(self, step: Step) -> str:
+        """Return the step's value of `locked-by`. The rivals always lock by annotations."""
+        return self["locked-by"] if step.run == RUN else "annotation"
+
+    def locks_itself(self, step: Step) -> bool:
+        return self.locked_by(step) != "annotation"
+
+    def is_stopped_after_loss(self, step: Step) -> bool:
+        # Guarantee "A lock lasts as long as its owner": "Nothing stops a script that has lost its lock"
+        # A pod with only the local API has `on-lost: continue`.
+        return self["on-lost"] != "continue" and not self.locks_itself(step)
+
     def releases_when_ready(self, step: Step) -> bool:
         return self["early-release"] == "ready" and not self.has_sidecar(step)
 

@@ -159,6 +159,11 @@ class Stage:
     def living_pods(self) -> list[Document]:
         return [pod for pod in self.resources("Pod") if not jobs.has_ended(pod)]
 
+    def is_waiting(self, pod: Document) -> bool:
+        """Tell whether Konductor holds a pod back, or its app waits for a lock that it takes by itself."""
+        works = any(attempt.pod == pods.name(pod) for attempt in self.apps.working)
+        return pods.is_waiting(pod) or (pods.locks_itself(pod) and "running" in pods.app_state(pod) and not works)
+
     def step_of(self, pod: Document) -> Step:
         return self.scenario.steps[pod["metadata"]["labels"]["step"]]
 

@@ -81,6 +81,17 @@ _KEEPS_RETRYING: Final = {
     # A deleted task would announce a try that never comes, for which `explain` has no repair.
     "event": ["none", "eviction", "job-replaced", "run-repeated", "paused", "lease-lost", "barrier-failed"],
 }
+# Holds, `onConflict`, `start-timeout` and the other settings of acquires are for annotations.
+_LOCKS_ITSELF: Final = {
+    **_RUN_HAS_SIDECAR,
+    **_PLAIN_RELEASE,
+    **_APP_STARTS,
+    "lock": ["Queue", "semaphore", "slots", "rwmutex"],
+    "several": ["no"],
+    "acquire-for": ["unset"],
+    "arrive-on": ["success", "completion"],
+    "room": ["enough"],
+}
 
 TABLE: Final = {
     # ---- work
@@ -145,6 +156,11 @@ TABLE: Final = {
         ),
         "not-in-rivals": Value(without_sidecar=("v1", "v3", "v4")),
     },
+    "locked-by": {  # how the run v2 locks
+        "annotation": Value(weight=8),
+        "api": Value(needs=_LOCKS_ITSELF),
+        "script": Value(needs=_LOCKS_ITSELF),
+    },
     "acquire-for": {
         "unset": Value(weight=12),
         "init": Value(annotations={"acquire-for": "work"}, works_in_init=True, needs=_RUN_HAS_SIDECAR | _PLAIN_RELEASE),
@@ -194,7 +210,11 @@ TABLE: Final = {
         "paused": Value(during=events.pause),
         "slot-paused": Value(during=events.pause_slot, needs=_HAS_SLOTS),
         "max-hold": Value(
-            during=events.exceed_max_hold, retries=1, retries_of_others=1, is_healthy=False, needs=_APP_STARTS
+            during=events.exceed_max_hold,
+            retries=1,
+            retries_of_others=1,
+            is_healthy=False,
+            needs=_APP_STARTS | {"locked-by": ["annotation"]},
         ),
         "spec-changed": Value(during=events.change_spec),
         "lock-replaced": Value(during=events.replace_lock),
