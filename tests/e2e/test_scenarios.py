@@ -13,6 +13,8 @@ HANDFUL = [
     "work=tool lock=semaphore keyed=yes several=yes on-term=exits-0 event=lease-lost",
     "behind=wait-for hold=job on-term=lingers event=eviction",
     "acquire-for=default event=holder-cut-off",
+    "locked-by=api event=holder-cut-off",
+    "locked-by=script lock=slots work=tool event=paused-first",
 ]
 
 
