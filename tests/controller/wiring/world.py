@@ -235,7 +235,8 @@ class World:
         self._tasks = []
         self._now = 0.0
         monkeypatch.setattr(time, "time", lambda: START + self.now)
-        self.redis = fakeredis.FakeRedis(server=fakeredis.FakeServer(server_type="redis"), decode_responses=True)
+        self.server = fakeredis.FakeServer(server_type="redis")
+        self.redis = fakeredis.FakeRedis(server=self.server, decode_responses=True)
         self.k = Konductor(self.redis, namespace="etl", holder="tester")
         self.cache = ClusterCache()
         self.api = MemoryApi(self.cache)
