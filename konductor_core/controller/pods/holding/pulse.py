@@ -100,7 +100,7 @@ class ControllerHeartbeat:
 
 def _renewing_namespaces(pod: Pod | None) -> set[str]:
     """Return the namespaces in which a pod's sidecar may renew permits; none if the pod has ended."""
-    if pod is None or pod.ended:
+    if pod is None or pod.is_over:
         return set()
     if pod.requested.api:
         return {pod.lock_namespace, pod.key.namespace}  # its onces are always in its own namespace
