@@ -5,8 +5,8 @@ its node from the cluster, the app may work on. So before such a lease expires, 
 the lease loses its expiry until the sidecar renews it again, or `LeaseReclaimer` releases it after the pod's end. Only
 a pod with the annotation `ttl` has chosen that its leases expire.
 
-The leases of a deleted resource last for a minute, for a resource that replaces it. This module extends that minute
-until the pods with such leases have ended.
+The leases of a deleted resource last for a minute, or for a day if they are bound, for a resource that replaces it.
+This module extends that time until the pods with such leases have ended.
 
 Every replica does this work, because a lease may expire sooner than a new leader is elected. It starts from the pods,
 because a resource's status may be late, and may not list all holders.
