@@ -186,6 +186,7 @@ class Controller:
             statuses=self.statuses,
             add=add,
             restored=self._namespace_restored,
+            send_pulse=self.heartbeat.send_now,
             unlisted_holders=self.unlisted_holders,
             bound=self.bound_leases.records,
             obsolete_mirrors=obsolete_mirrors,

@@ -39,7 +39,7 @@ from konductor_core.values.durations import DEFAULT_TTL, rfc3339, to_text
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Awaitable, Callable, Mapping, Sequence
 
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.objects.obsolete_mirrors import ObsoleteMirrors
@@ -74,6 +74,7 @@ class NamespaceRestorer:
         add: Callable[[ObjectRef], None],
         restored: Callable[[str], None],
         bound: Callable[[ObjectRef], list[Record]],
+        send_pulse: Callable[[str], Awaitable[None]],
         unlisted_holders: UnlistedHolderGuard,
         obsolete_mirrors: ObsoleteMirrors,
     ) -> None:
@@ -87,6 +88,8 @@ class NamespaceRestorer:
         """Called with a namespace after its objects are back."""
         self._bound_leases = bound
         """Returns an object's *bound* leases: those of running pods without a sidecar."""
+        self._send_pulse = send_pulse
+        """Notes in a namespace that the controller reaches Redis. A gap in those notes extends the leases of pods."""
         self._unlisted_holders = unlisted_holders
         self._obsolete_mirrors = obsolete_mirrors
         """The resources that the cache may still have, although their objects were deleted with koncli or Python."""
@@ -139,6 +142,8 @@ class NamespaceRestorer:
     async def _restore_and_mark(self, namespace: str, resources: list[Resource]) -> None:
         """Restore the objects of a namespace, and set its marker unless Redis has lost its data meanwhile."""
         token = await self._store.run(namespace_markers.begin_restore(namespace))
+        # The pulse was lost too. Without it, an outage that begins right after the restore would end the leases.
+        await self._send_pulse(namespace)
         possible_holders = self._unlisted_holders.possible_holders(namespace)
         for resource in resources:
             if resource in self._obsolete_mirrors:

@@ -69,16 +69,19 @@ class ControllerHeartbeat:
 
         This does not wait for the pods. Raises `Unavailable`.
         """
+        await self.send_now(namespace, SECRET_DELAY_MS)
+
+    async def send_now(self, namespace: str, moving_ms: int = 0) -> None:
+        """Send the pulse of a namespace, if pods renew permits there. Raises `Unavailable`."""
         if namespace in self._pod_counts:
             self._namespaces_with_pulse.add(namespace)
-            await self._store.run(pulse.note(namespace, SECRET_DELAY_MS))
+            await self._store.run(pulse.note(namespace, moving_ms))
 
     async def _send(self, namespace: str) -> None:
         """Send the pulse of a namespace, or end the pulse if no pod renews permits there any more."""
         try:
             if namespace in self._pod_counts:
-                self._namespaces_with_pulse.add(namespace)
-                await self._store.run(pulse.note(namespace))
+                await self.send_now(namespace)
             else:
                 await self._store.run(pulse.stop(namespace))
                 self._namespaces_with_pulse.discard(namespace)

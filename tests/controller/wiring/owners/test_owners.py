@@ -100,6 +100,14 @@ async def redis_empty(cluster):
     await lose_data(cluster.world)
 
 
+async def redis_empty_and_then_away(cluster):
+    """The outage begins right after the restore, before the next renewal and the next regular pulse."""
+    world = cluster.world
+    world.redis.delete(*world.redis.keys("konductor:{etl}:*"))
+    await cluster.replica.controller.restore.restore("etl")
+    await redis_away(cluster)
+
+
 async def forced_deletion(cluster):
     cluster.is_force_deleted = True
     cluster.world.remove_pod("p")
@@ -116,6 +124,7 @@ EVENTS = [
     replaced_late,
     redis_away,
     redis_empty,
+    redis_empty_and_then_away,
     forced_deletion,
     forced_deletion_with_finalizer,
 ]
