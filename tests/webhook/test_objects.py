@@ -9,7 +9,10 @@ from konductor_webhook.review import Request, Verdict
 from konductor_webhook.validation.objects import check_object
 from tests.webhook.pods import DEFAULTS
 
-KEPT = "pods keep the locks of their annotations, but programs keep theirs only if it is created again within a minute"
+KEPT = (
+    "annotated pods keep their locks; scripts in pods and the local API keep theirs if it is created again "
+    "within a day, programs within a minute"
+)
 
 
 def verdict(kind: str, spec: Any, old: Any = None, **status: Any) -> Verdict:

@@ -20,8 +20,8 @@ class Change(Enum):
         self.remedy = remedy
 
     API_LOCKS = (
-        "in new pods, a renewed lock of the local API lasts until it is released or its pod has ended",
-        "after a node is lost, others then wait until it is back or deleted; for a takeover by expiry, pass ttl",
+        "in new pods, a lock of the local API without ttl lasts until it is released or its pod has ended",
+        "pass a holder that outlasts a restart of the container, or pass ttl for a takeover after a node's loss",
     )
 
     @property

@@ -77,8 +77,8 @@ def check_deletion(kind: str, old: Json) -> tuple[str, ...]:
         keys_text = f"{busy_keys} key{'s' * (busy_keys > 1)} in use"
         usage_text = keys_text if busy_keys else f"{holders} holder{'s' * (holders > 1)}"
         warnings.append(
-            f"{name} has {usage_text}: pods keep the locks of their annotations, but programs keep theirs only if it "
-            "is created again within a minute"
+            f"{name} has {usage_text}: annotated pods keep their locks; scripts in pods and the local API "
+            "keep theirs if it is created again within a day, programs within a minute"
         )
     if waiting:
         warnings.append(f"{name} has {waiting} waiter{'s' * (waiting > 1)}: they wait until it is created again")
