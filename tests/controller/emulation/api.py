@@ -2,6 +2,7 @@
 
 import itertools
 import uuid
+from collections.abc import AsyncIterator  # noqa: TC003 - kmock reads the signatures of its handlers
 from contextvars import ContextVar
 from functools import reduce
 from typing import TYPE_CHECKING, Any, Final
@@ -14,7 +15,7 @@ from konductor_core.values.durations import SECOND, rfc3339
 from konductor_core.values.identity import API_VERSION, GROUP, VERSION, Kind
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Iterator
+    from collections.abc import Callable, Iterator
 
     import aiohttp.web
 
