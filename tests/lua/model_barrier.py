@@ -95,10 +95,10 @@ class BarrierModel:
     def arrive(self, request: str, arrival: str) -> tuple[str, int, int]:
         """Arrive. Return the code, the cycle it counts in, and how many had arrived with it."""
         self._notice()
+        if request in self.did:  # also after a deletion: "Redis answers with the original reply"
+            return self.did[request][0]
         if self.life is None:
             return ("absent", 0, 0)
-        if request in self.did:
-            return self.did[request][0]
         answer = self._arrive(self.life, arrival)
         if answer[0] != "failed":
             self.did[request] = (answer, self.now + MEMORY_TTL)

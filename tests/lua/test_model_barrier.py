@@ -160,6 +160,19 @@ class BarrierMachine(ComparingMachine):
         super().teardown()
 
 
+def test_an_arrival_that_is_resent_after_the_deletion_gets_its_original_reply() -> None:
+    machine = BarrierMachine(None)
+    machine.compared = []
+    try:
+        machine.begin((2, 0, 0, False))
+        machine.arrive("a", again=False)
+        machine.delete()
+        machine.arrive("a", again=True)
+        assert machine._arrive("arrival-1", "a") == ("arrived", 1, 1)
+    finally:
+        machine.teardown()
+
+
 def test_a_barrier_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: BarrierMachine(None), profile(30, 1_000, 25))
 
