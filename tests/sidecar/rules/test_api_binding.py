@@ -13,8 +13,8 @@ from konductor_core.values import process
 from konductor_core.values.durations import HEARTBEAT, SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_sidecar.api.documents import handle
+from tests.sidecar.rules.api_keeper import keeper  # noqa: F401 - a fixture
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
-from tests.sidecar.rules.test_api_renewal import keeper  # noqa: F401 - a fixture
 from tests.support.servers import PATIENCE
 
 # ruff: noqa: F811 - the tests use that fixture
