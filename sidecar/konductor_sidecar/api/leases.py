@@ -102,7 +102,7 @@ class LeaseVerbs:
         own_holders = [lease.holder for lease in snapshot.holders if lease.uid == uid and lease.holder != asking_holder]
         if uid and own_holders and not is_rate_limit:
             error.message += f"; this pod holds it as {', '.join(own_holders)}"
-            advice = "if that is left from a crash, release it with that holder, and from now on pass a fixed holder"
+            advice = "if that is left from a crash, acquire again with that holder, and let your app pass a fixed one"
             error.hint = f"{advice}; otherwise {error.hint}" if error.hint else advice
 
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:

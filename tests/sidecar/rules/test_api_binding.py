@@ -321,7 +321,7 @@ def test_a_refusal_names_the_holder_under_which_this_pod_has_the_lock(sandbox, k
         keeper.post(LOAD, "acquire")
     document = refusal.value.to_dict()
     assert document["error"].endswith(f"; this pod holds it as {first['holder']}")
-    assert "release it with that holder" in document["hint"]
+    assert "acquire again with that holder" in document["hint"]
     assert keeper.post(LOAD, "acquire", holder=first["holder"])["token"] == first["token"]
     assert is_bound(sandbox)
 
