@@ -15,8 +15,7 @@ if TYPE_CHECKING:
 def clients(probe: Probe) -> Finding:
     """Ask the Redis Functions of each unsupported release when they were last called."""
     try:
-        now_ms = int(probe.ask("TIME")[0]) * SECOND
-        calls = [call for library in UNSUPPORTED if (call := _last_call(probe, library, now_ms))]
+        calls = _last_calls(probe)
     except RefusedError as refused:
         cause = "this release's functions are not loaded" if refused.lacks_functions else str(refused)
         remedy = "first repair what the checks rights and functions report"
@@ -26,9 +25,17 @@ def clients(probe: Probe) -> Finding:
     return good("no call from an unsupported release is known from the last 24 hours")
 
 
+def _last_calls(probe: Probe) -> list[OldCall]:
+    """Return the recent last call of each unsupported library. Raises `RefusedError`."""
+    now_ms = int(probe.ask("TIME")[0]) * SECOND
+    for refusal in probe.refusals([("FCALL", CHECK_BEGINS, 0, library) for library in UNSUPPORTED]):
+        if refusal:
+            raise refusal
+    return [call for library in UNSUPPORTED if (call := _last_call(probe, library, now_ms))]
+
+
 def _last_call(probe: Probe, library: str, now_ms: int) -> OldCall | None:
     """Return the last call of an unsupported library. None if that is not recent, or the server lacks the library."""
-    probe.ask("FCALL", CHECK_BEGINS, 0, library)
     try:
         last_used_ms = int(probe.ask("FCALL", library + LAST_USED, 0))
     except RefusedError as refused:
