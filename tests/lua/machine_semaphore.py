@@ -238,6 +238,10 @@ class SemaphoreMachine(ComparingMachine):
 
         twins = assert_leases_agree(self.bench, self.name)
         assert len({twin["token"] for twin in twins.values()}) == len(twins)
+        self.check_kind(status)
+
+    def check_kind(self, status: Any) -> None:
+        """Check what only this kind's status has. Reading another status could take back a grant behind the model."""
 
     def heed(self) -> None:
         """Assert that every grant has a greater token, and tell the model who was passed over."""

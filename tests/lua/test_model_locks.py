@@ -29,11 +29,7 @@ class LockMachine(SemaphoreMachine):
     def resize(self, permits: int) -> None:
         """Nothing: the number of permits is fixed."""
 
-    def look(self) -> None:
-        super().look()
-        if self.model.permits is None or not self.in_time:
-            return
-        status = self.sem.status()
+    def check_kind(self, status: Any) -> None:
         assert status.phase in {"Unlocked", "Locked", "Available", "Held", "ReadLocked", "WriteLocked"}
         if isinstance(status, RWMutexStatus):
             assert (status.writer is None) or status.holders_total == 1
