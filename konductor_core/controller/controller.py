@@ -536,9 +536,8 @@ class Controller:
         """On the leader, report that Redis has begun or ceased to evict keys.
 
         A sweep updates the status condition `Durable` of all objects. If Redis evicts, the semaphore of the leader
-        election also gets an Event, and the namespaces' users get the right to ask how many keys it has evicted.
+        election also gets an Event.
         """
-        self.redis_users.outdate_all()
         if not self.leader.leads:
             return
         self.sweep.request()

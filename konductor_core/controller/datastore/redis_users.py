@@ -94,6 +94,8 @@ class RedisUserManager:
         self._logged_errors: dict[str, str] = {}
         self._servers_in_sync: set[str] | None = None
         """The servers that have answered every command since the last call of `outdated`. None before any command."""
+        self._written_evictions: set[bool] = set()
+        """Whether Redis evicted keys when the users were written. Their rights depend on that."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -213,7 +215,9 @@ class RedisUserManager:
         host_rights = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
         passwords = [f"#{digest}" for digest in digests]
         words = ("reset", state, *passwords, *acl.tenant(namespace))
-        if await self._server_evicts():
+        evicts = await self._server_evicts()
+        self._written_evictions.add(evicts)
+        if evicts:
             words += ("+info",)  # clients read the count of evicted keys after each grant
         await self._run("ACL", "SETUSER", user.name, *words, *host_rights, *self._read_rights, self._mark)
         await self._save()
@@ -225,10 +229,6 @@ class RedisUserManager:
         except NoRights:
             return False
         return any(eviction(info_fields(reply)) for reply in replies.values())
-
-    def outdate_all(self) -> None:
-        """Make the next call of `outdated` return all users. Call this when the eviction policy has changed."""
-        self._servers_in_sync = set()
 
     async def delete(self, namespace: str) -> None:
         """Delete a namespace's user, if it has one; the servers close its connections."""
@@ -288,8 +288,12 @@ class RedisUserManager:
 
         `users` has the name of each namespace's user. A user is outdated if a server lacks it. A server has *returned*
         if it has missed a command since the last call. It may have missed any change, also a deletion, so then all
-        users are outdated.
+        users are outdated. So they are if one was written under another eviction policy.
         """
+        if self._written_evictions:
+            evicts = await self._server_evicts()
+            if self._written_evictions != {evicts}:
+                self._written_evictions, self._servers_in_sync = {evicts}, set()
         answers = await self._run("ACL", "USERS")
         returned_servers = answers.keys() - (self._servers_in_sync or set())
         self._servers_in_sync = set(answers)

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from konductor_core import AsyncKonductor, Unavailable
+from konductor_core.controller.datastore.redis_users import RedisUserManager
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
 from tests.controller.pods.gated import gated, holders, is_gated, until_waiting
@@ -39,6 +40,19 @@ async def test_it_leads_after_an_eviction_and_its_users_may_ask_only_while_the_p
             assert await k.mutex("m").lock(timeout=0)
             server.client().config_set("maxmemory-policy", "volatile-ttl")
             await eventually(may_ask, "the right is given again")
+
+
+async def test_a_user_that_was_written_under_a_passing_policy_is_outdated(fresh_server):
+    server = fresh_server(tcp=True, options=EVICTING)
+    async with RedisUserManager(Settings.load({"redis_url": server.url}, {})) as users:
+        with server.client() as admin:
+            admin.config_set("maxmemory-policy", "noeviction")
+            names = {"etl": await users.create("etl", "password")}
+            assert (await users.outdated(names))[0] == set()
+            admin.config_set("maxmemory-policy", "volatile-ttl")
+        assert (await users.outdated(names))[0] == {"etl"}
+        await users.create("etl", "password")
+        assert (await users.outdated(names))[0] == set()
 
 
 @pytest.mark.parametrize("has_queued", [False, True])
