@@ -1,5 +1,5 @@
-#!lua name=konductor_dcecf75b7f
-local LIBRARY = 'konductor_dcecf75b7f'
+#!lua name=konductor_4926f9658a
+local LIBRARY = 'konductor_4926f9658a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -153,11 +153,12 @@ local FREEING = {
   ZREMRANGEBYRANK = true,
 }
 local ELECTION = '}:semaphore:konductor-controller'
+local INSTALLATION = 'konductor:installation'
 local function all_commands()
   return redis.call, redis.pcall
 end
 local function thrifty_commands(key)
-  if key and key:sub(-#ELECTION) == ELECTION then
+  if key and key:sub(-#ELECTION) == ELECTION and redis.acl_check_cmd('SET', INSTALLATION, '') then
     return all_commands()
   end
   local has_freed = false

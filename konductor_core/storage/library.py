@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_dcecf75b7f"
+NAME: Final = "konductor_4926f9658a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -19,6 +19,8 @@ local FREEING = {
 
 -- The ending of the Redis key of the semaphore with which the controllers elect their leader.
 local ELECTION = '}:semaphore:konductor-controller'
+-- A Redis key that the controllers' user may write, and no namespace's user.
+local INSTALLATION = 'konductor:installation'
 
 -- Returns `call` and `try` that leave every decision to the server. `try` returns an error in place of raising it.
 local function all_commands()
@@ -29,8 +31,9 @@ end
 -- memory until one has run that may free some. So a confirmation, a heartbeat or an unchanged definition works, and
 -- anything new is refused before it has written. `key` is the Redis key that routes the call.
 local function thrifty_commands(key)
-  -- The election takes a few kilobytes, and without a leader nothing would free locks or memory.
-  if key and key:sub(-#ELECTION) == ELECTION then
+  -- The election takes a few kilobytes, and without a leader nothing would free locks or memory. Any namespace can give
+  -- a semaphore that name, so check who calls.
+  if key and key:sub(-#ELECTION) == ELECTION and redis.acl_check_cmd('SET', INSTALLATION, '') then
     return all_commands()
   end
   local has_freed = false

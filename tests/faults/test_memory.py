@@ -6,6 +6,7 @@ import pytest
 
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
+from konductor_core.storage import acl
 from tests.faults.objects import NAMESPACE, PERMITS, SEMAPHORE
 from tests.support.checker import check_permits
 
@@ -53,3 +54,25 @@ def test_at_maxmemory_the_waiting_get_what_is_freed_and_the_new_are_refused(
     this.client.config_set("maxmemory", 0)
     semaphore.acquire(holder="late", timeout=0).release()
     assert check_permits(this.history()) == []
+
+
+@pytest.mark.parametrize("kind", ["redis", "valkey"])
+def test_at_maxmemory_only_the_controllers_get_the_semaphore_of_their_election(
+    fresh_server: FreshServer, kind: Kind
+) -> None:
+    server = fresh_server(kind)
+    users = {"konductor-system": acl.controller(), "etl": acl.tenant("etl")}
+
+    def acquire(namespace: str) -> int:
+        with Konductor(server.url.replace("unix://", f"unix://{namespace}:pw@"), namespace=namespace) as k:
+            return k.semaphore("konductor-controller").acquire(timeout=0).token
+
+    with server.client() as admin:
+        for namespace, rights in users.items():
+            admin.execute_command("ACL", "SETUSER", namespace, "on", ">pw", *rights)
+            with Konductor(server.url, namespace=namespace) as k:
+                k.semaphore("konductor-controller").define(1)
+        fill(admin)
+    assert acquire("konductor-system")
+    with pytest.raises(Unavailable, match="out of memory"):
+        acquire("etl")
