@@ -30,6 +30,7 @@ class Fault(NamedTuple):
 KNOWN_FAULTS: Final[dict[str, Fault]] = {}
 
 REPAIRED: Final = {
+    "idle-key-counts-as-unused": "behind=gate on-failure=Fail acquire-for=init arrive-on=start event=job-deleted",
     "replacement-joins-hold": "hold=job on-term=lingers event=eviction",
     "rerun-continues-after-rival": "hold=barrier on-failure=Fail step=test app=fails",
     "finished-hold-is-shared": "hold=barrier behind=nothing event=run-repeated",

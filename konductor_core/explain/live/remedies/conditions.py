@@ -6,6 +6,7 @@ replace the object. A *run* names one execution of a pipeline, such as tonight's
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.observed_states import UNUSED_KEY
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.misspellings import suggestion_for
 from konductor_core.explain.live.nodes import FailedWork
@@ -218,7 +219,8 @@ def _of_gate_condition(graph: WaitGraph, gate: GateStatus, condition: Check) -> 
     """Yield the steps towards one unmet condition of a gate."""
     target = condition.ref
     state = observed_state(condition.message)
-    if graph.is_unused_key(target):
+    # The snapshot also lacks the keys that are not busy, such as that of a reopened barrier. So ask the gate's check.
+    if graph.is_unused_key(target) and state in {ABSENT, UNUSED_KEY.summary}:
         yield Remedy(f"{_use_the_key(target)} in the gate")
     elif state == ABSENT and (suggestion := suggestion_for(graph, target)):
         yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")

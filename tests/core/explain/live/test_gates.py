@@ -49,6 +49,18 @@ def test_a_gate_is_repaired_at_the_job_of_its_condition(message, phase, repair):
 
 
 @pytest.mark.parametrize(
+    "message, is_unused",
+    [("nothing has used this key yet", True), ("does not exist", True), ("Waiting, 0/1 arrived", False)],
+)
+def test_a_key_that_the_snapshot_lacks_is_unused_only_if_the_gate_has_found_so(message, is_unused):
+    parent = barrier("b", 1)
+    keyed = dataclasses.replace(parent, spec=dataclasses.replace(parent.spec, keyed=True))
+    condition = dataclasses.replace(check("Barrier", "b", "Open", message), key="v2")
+    found = told("w", gate("g", condition, phase="Failed"), keyed)
+    assert any("nothing has used this key" in each.text for each in found.remedies) == is_unused
+
+
+@pytest.mark.parametrize(
     "shown,sentence,ways_out",
     [
         (
