@@ -278,3 +278,48 @@ def test_pods_that_name_the_image_of_either_release_work_with_the_webhook_of_eit
 
     upgrade()
     finish_queues(namespace, "back")
+
+
+LOCK_BY_API = (
+    """python3 -c "import urllib.request as r; r.urlopen('http://127.0.0.1:9632/v1/mutexes/m/acquire', b'{}')" """
+)
+
+
+def listed_by_doctor(namespace):
+    """Return the workloads of a namespace that the present doctor lists, or None if it sees no upgrade ahead."""
+    output = subprocess.run(["koncli", "doctor", "-n", namespace.name, "-o", "json"], capture_output=True, check=False)
+    upgrade = json.loads(output.stdout).get("upgrade")
+    if upgrade is None:
+        return None
+    assert upgrade["notListed"] == []
+    entries = [entry for change in upgrade["changes"] for entry in change["affected"]]
+    return [entry["object"] for entry in entries if entry["namespace"] == namespace.name]
+
+
+@pytest.mark.timeout(1200)
+def test_doctor_lists_a_pod_with_the_local_api_whose_lock_outlasts_an_upgrade_and_a_rollback(namespace):
+    def start_holder(name):
+        namespace.apply(annotated(name, f"{LOCK_BY_API} || exit; {STAY}", api="true"))
+        namespace.until_status("mutex/m", {"phase": "Locked"})
+        namespace.apply(annotated(f"after-{name}", TOKEN, acquire_mutex="m"))
+        namespace.until_status("mutex/m", {"waiting": 1})
+
+    def end_holder(name):
+        assert namespace.get(f"pod/{name}")["status"]["phase"] == "Running"
+        assert namespace.get(f"pod/after-{name}")["status"]["phase"] == "Pending"
+        namespace("delete", f"pod/{name}")
+        ended(namespace, f"after-{name}")
+        namespace.until_status("mutex/m", {"phase": "Unlocked"})
+
+    namespace.apply(konductor("Mutex", "m", ttl="30s"))
+    namespace.until_status("mutex/m", {"phase": "Unlocked"})
+    start_holder("earlier")
+    assert listed_by_doctor(namespace) == ["pod/earlier"]
+
+    upgrade()
+    assert listed_by_doctor(namespace) is None
+    end_holder("earlier")
+    start_holder("present")
+
+    helm("rollback", "konductor")
+    end_holder("present")
