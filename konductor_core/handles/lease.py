@@ -16,10 +16,11 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapp
 from contextlib import suppress
 from functools import partial, wraps
 from math import inf
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Self, cast
+from typing import TYPE_CHECKING, Any, Concatenate, Self, cast
 
-from konductor_core.drivers.thread_runtime.poller import poll
+from konductor_core.drivers.thread_runtime.poller import poll, stop_polling
 from konductor_core.drivers.thread_runtime.runtime import Flag, check_callback, spawn
+from konductor_core.drivers.thread_runtime.spare_threads import FOR_CALLBACKS, FOR_CALLS
 from konductor_core.drivers.thread_runtime.watches import Watch
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
@@ -48,9 +49,6 @@ __all__ = [
     "even_if_interrupted",
     "serve_until_lost",
 ]
-
-HEADSTART: Final = 0.5
-"""Seconds by which a lease's renewal thread starts before the first renewal. The start may be one poll late."""
 
 
 def even_if_interrupted[L: Limited, **P, T](method: Callable[Concatenate[L, P], T]) -> Callable[Concatenate[L, P], T]:
@@ -133,7 +131,7 @@ class Lease(LeaseBase):
         event, stop = watch = self.__dict__.setdefault("_superseded_watch", new_watch)
         if watch is new_watch and self._may_be_superseded:
             flow = conflicts.await_winner(self._state)
-            Watch(self._driver, flow, partial(self._note_winner, event=event), stop).start()
+            Watch(self._driver, self._state, flow, partial(self._note_winner, event=event), stop).start()
         return cast("threading.Event", event)
 
     @property
@@ -151,7 +149,7 @@ class Lease(LeaseBase):
         event, stop = watch = self.__dict__.setdefault("_max_hold_watch", new_watch)
         if watch is new_watch and not self._is_given_up and not self.is_start and self.is_ours:
             flow = max_hold.await_overdue(self._state)
-            Watch(self._driver, flow, partial(self._note_overdue, event=event), stop).start()
+            Watch(self._driver, self._state, flow, partial(self._note_overdue, event=event), stop).start()
         return cast("threading.Event", event)
 
     @property
@@ -241,7 +239,7 @@ class Lease(LeaseBase):
         return answer
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
-        Watch(self._driver, flow, done, Flag()).start()
+        Watch(self._driver, self._state, flow, done, Flag()).start()
 
     def _end_block(self) -> None:
         """End a `with` block that the library has opened, unless its release has begun.
@@ -282,6 +280,8 @@ class Lease(LeaseBase):
         self._renewal = _Renewal(self, at_once=at_once)
         if state.ttl_ms:
             self._renewal.start()
+        if self._on_lost is not None:
+            FOR_CALLBACKS.get().start()
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
         """Note the loss. With `tell`, call `on_lost` once, in a thread of its own."""
@@ -290,8 +290,10 @@ class Lease(LeaseBase):
         if self._renewal is not None:
             self._renewal.stop()
         self._set_lost()
-        if tell and is_new and self._on_lost is not None and not spawn(self._call_on_lost):
-            self._call_on_lost()
+        if tell and is_new and self._on_lost is not None:
+            has_thread = spawn(self._call_on_lost) or FOR_CALLBACKS.get().submit(self._call_on_lost)
+            if not has_thread:  # a program that is never told would go on beside the next holder
+                self._call_on_lost()
 
     def _set_lost(self) -> None:
         self._lost_event.set()
@@ -334,10 +336,9 @@ class Lease(LeaseBase):
 
 
 class _Renewal:
-    """Watches the deadline of a lease, and starts a thread that renews the lease until it is told to stop.
+    """Watches the deadline of a lease, and has a `Watch` renew the lease until it is told to stop.
 
-    The thread starts only shortly before the first renewal, because most leases are released earlier. The interpreter
-    stops the thread at exit.
+    The `Watch` is made only when the first renewal is due, because most leases are released earlier.
     """
 
     def __init__(self, lease: Lease, *, at_once: bool) -> None:
@@ -349,51 +350,52 @@ class _Renewal:
         self._is_over = False
         """True once the deadline is not watched any more."""
         self._stopped = Flag()
-        """Tells the thread to stop renewing."""
-        self.ended = Flag()
-        """Set when the thread has made its last call."""
-        self._thread_starts_at = 0.0 if at_once else leases.first_renewal(self._state) - HEADSTART
-        self._needs_thread = bool(lease._renewing) and self._state.ttl_ms > 0  # noqa: SLF001
-        self._has_thread = False
+        """Ends the renewals."""
+        self._watch: Watch[str] | None = None
+        self._watch_starts_at = inf
+        """When the first renewal is due. Infinite after that, and for a lease that is not renewed."""
+        if lease._renewing:  # noqa: SLF001
+            self._watch_starts_at = 0.0 if at_once else leases.first_renewal(self._state)
 
     def start(self) -> None:
         """Begin to watch. Raises `RuntimeError` if no thread can start."""
         due = self._watchdog.check(boottime()) or 0.0
-        poll(self._check, min(due, self._thread_starts_at) if self._needs_thread else due)
+        poll(self._check, min(due, self._watch_starts_at))
+        FOR_CALLS.get().start()  # now, since no thread may be left by the first renewal
 
     def stop(self) -> None:
         """Neither renew nor watch the lease any more."""
         self._is_over = True
         self._stopped.set()
+        stop_polling(self._check)
 
     def pause(self) -> None:
         """Stop renewing, and wait for the last call unless the interpreter exits. The deadline is still watched."""
-        self._stopped.set()
-        if self._has_thread and not sys.is_finalizing():
-            self.ended.wait()
+        self._stopped.set()  # first, so that a `Watch` that is made just now makes no call
+        if self._watch is not None:
+            self._watch.pause()
 
     def _check(self) -> float | None:
-        """Expire the lease or start its thread, if it is time. Return when the poller must call again, or None."""
+        """Expire the lease or start its renewals, if it is time. Return when the poller must call again, or None."""
         if self._is_over:
             return None
         now = boottime()
         due = self._watchdog.check(now)
         if due is None:
             self._lease._expire()  # noqa: SLF001
-        elif self._needs_thread and now >= self._thread_starts_at and not self._driver.is_closed:
-            self._needs_thread = not spawn(self._renew)
-        return due
+            return None
+        if now >= self._watch_starts_at:
+            self._watch_starts_at = inf
+            if not self._driver.is_closed:
+                flow = leases.keep_renewed(self._state, at_once=self._at_once)
+                self._watch = Watch(self._driver, self._state, flow, self._note_end, self._stopped)
+                self._watch.start(within=0)
+        return min(due, self._watch_starts_at)
 
-    def _renew(self) -> None:
-        """Renew until told to stop, in the lease's own thread. Mark the lease as lost if that fails."""
-        self._has_thread = True  # before the flow looks at the flag that `pause` sets
-        reason = "the thread that renewed it has failed"
-        try:
-            reason = self._driver.run(leases.keep_renewed(self._state, at_once=self._at_once), stop=self._stopped)
-        finally:
-            self.ended.set()
-            if reason and not self._stopped.is_set():
-                self._lease._lose(reason, tell=True)  # noqa: SLF001
+    def _note_end(self, reason: str | None) -> None:
+        """Mark the lease as lost, unless its renewals were told to stop."""
+        if not self._stopped.is_set():
+            self._lease._lose(reason or "the thread that renewed it has failed", tell=True)  # noqa: SLF001
 
 
 def serve_until_lost[T](serve: Callable[[Lease], T], lease: Lease) -> T | None:

@@ -183,7 +183,7 @@ class LeaseBase:
     def _may_be_superseded(self) -> bool:
         return self._state.keys.kind is Kind.MUTEX and not self._is_given_up and self.is_ours
 
-    def _note_winner(self, winner: str, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+    def _note_winner(self, winner: str | None, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
         """Set `superseded`, which is `event`, here and in the lease's group. An empty `winner` does nothing."""
         if winner:
             self.superseded_by = winner
@@ -191,7 +191,7 @@ class LeaseBase:
                 if lease_or_group_event:
                     lease_or_group_event.set()
 
-    def _note_overdue(self, limit_ms: int, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+    def _note_overdue(self, limit_ms: int | None, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
         """Set `overdue`, which is `event`, here and in the lease's group. A `limit_ms` of 0 does nothing."""
         if limit_ms:
             self.exceeded_ms = limit_ms

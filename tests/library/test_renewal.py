@@ -77,10 +77,8 @@ async def test_a_block_that_begins_while_a_waiters_grant_is_confirmed_renews(tur
         assert await task > 0
 
 
-def test_a_closed_client_starts_no_thread_for_its_leases(threads, monkeypatch):
-    started = []
-    monkeypatch.setattr("konductor_core.handles.lease._Renewal._renew", lambda renewal: started.append(renewal))  # noqa: PLW0108
+def test_a_closed_client_starts_no_renewal_of_its_leases(threads):
     lease = threads.mutex("x", key="a").lock(ttl=2 * TTL, renew=True)
     threads.close()
     assert lease.lost.wait(PATIENCE)
-    assert started == []
+    assert lease._renewal._watch is None

@@ -54,7 +54,7 @@ def test_a_renewed_lease_is_confirmed_although_its_holder_only_computes(any_serv
     starts = []
     monkeypatch.setattr(
         "konductor_core.handles.lease.poll", lambda *check: starts.append(check)
-    )  # it would start that thread
+    )  # it would read the reply
     with Konductor(any_server.url, namespace="races") as waiter:
         lease = wait_behind(k, waiter, renew=True)
         until(lambda: is_confirmed(k, "second"), "the server has it")

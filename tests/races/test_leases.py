@@ -14,6 +14,7 @@ import pytest
 
 from konductor_core.client import Konductor
 from konductor_core.drivers.thread_runtime import poller
+from konductor_core.drivers.thread_runtime.spare_threads import FOR_CALLS
 from konductor_core.errors import LeaseLost, NotHolder, Unavailable
 from konductor_core.flows.acquisition import leases
 from konductor_core.flows.acquisition.permits import Released
@@ -83,9 +84,10 @@ def test_loss_is_said_once_the_server_says_so(k, clock):
 def test_a_release_ends_the_renewals_first(k, clock):
     lease = k.semaphore("one").acquire(ttl=TTL, renew=True)
     clock.outlast(TTL)
-    assert not lease._renewal.ended.is_set()
+    watch = lease._renewal._watch
+    assert watch._check() is not None
     assert lease.release() is Released.RELEASED
-    until(lease._renewal.ended.is_set, "the thread has ended")
+    assert watch._check() is None
     assert lease.release() is Released.NOT_HELD
     assert not lease.lost.is_set()
 
@@ -197,13 +199,13 @@ def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
 def test_the_clock_of_a_test_ignores_a_lease_that_an_earlier_test_has_left(any_server, k, monkeypatch):
     with Konductor(any_server.url, namespace=k.namespace) as earlier:
         left = earlier.semaphore("one").acquire(ttl=TTL, renew=True)
-    earlier.driver.is_closed = False  # as if the lease's thread had started before the client was closed
+    earlier.driver.is_closed = False  # as if the lease's renewals had started before the client was closed
     with any_server.client() as client:
         clock = SteppedClock(monkeypatch, client)
         clock.advance(TTL / 2)
         until(lambda: left._state.failure, "a renewal has failed")
         clock.advance(TTL)
-        assert left._renewal.ended.wait(PATIENCE)
+        until(lambda: left._state.reason, "it is lost")
         assert clock._paused_until == 0
 
 
@@ -260,6 +262,7 @@ def test_a_lease_is_renewed_as_soon_as_a_thread_can_start(k, clock, monkeypatch)
     k.semaphore("one").acquire(ttl="30s", renew=True).release()
     with monkeypatch.context() as patch:
         patch.setattr(_thread, "start_new_thread", no_more)
+        patch.setattr(FOR_CALLS, "_values", {})  # the spare thread could not start either
         lease = k.semaphore("one").acquire(ttl=TTL, renew=True)
         clock.advance(TTL / 2)
         until(lambda: len(refused) >= 2, "it was tried again")

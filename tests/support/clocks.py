@@ -11,10 +11,13 @@ that wants to be just before or just after a moment keeps a distance of a second
 
 import asyncio
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from konductor_core.drivers._async import waits as async_waits
 from konductor_core.drivers._sync import waits
+from konductor_core.drivers.thread_runtime.poller import poll
+from konductor_core.drivers.thread_runtime.watches import Watch
 from konductor_core.handles.lease import _Renewal
 from konductor_core.values.clock import boottime
 from tests.support.servers import eventually, until
@@ -135,15 +138,20 @@ class SteppedClock:
         read, pause, async_pause = time.clock_gettime, waits.Session._pause, async_waits.AsyncSession._pause
         monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + self._ahead * (clock == _BOOT_CLOCK))
 
-        # The thread of a lease that an earlier test has left may still pause. Its tasks have ended with their loop.
-        start, stop_flags = _Renewal.start, []
+        # A lease that an earlier test has left may still be renewed. Its tasks have ended with their loop.
+        start, resume, stop_flags = _Renewal.start, Watch._resume, []
 
         def start_own(renewal: _Renewal) -> None:
             stop_flags.append(renewal._stopped)
             start(renewal)
 
+        def resume_and_note(watch: Watch[Any]) -> None:
+            resume(watch)
+            if watch._stop in stop_flags and watch._wakes_at is not None:
+                self._paused_until = watch._wakes_at
+
         def pause_in_steps(waiter: waits.Session, seconds: float) -> bool:
-            return any(pause(waiter, step) for step in self._steps(seconds, is_noted=waiter._stop in stop_flags))
+            return any(pause(waiter, step) for step in self._steps(seconds, is_noted=False))
 
         async def async_pause_in_steps(waiter: async_waits.AsyncSession, seconds: float) -> bool:
             for step in self._steps(seconds, is_noted=True):
@@ -152,6 +160,7 @@ class SteppedClock:
             return False
 
         monkeypatch.setattr(_Renewal, "start", start_own)
+        monkeypatch.setattr(Watch, "_resume", resume_and_note)
         monkeypatch.setattr(waits.Session, "_pause", pause_in_steps)
         monkeypatch.setattr(async_waits.AsyncSession, "_pause", async_pause_in_steps)
 
@@ -163,6 +172,8 @@ class SteppedClock:
     def suspend(self, seconds: float) -> None:
         """Let time pass for this process alone."""
         self._ahead += seconds
+        with suppress(RuntimeError):  # no thread can start
+            poll(lambda: None, 0.0)  # wakes the poller, which would notice only at its next round
 
     @property
     def pause_left(self) -> float:

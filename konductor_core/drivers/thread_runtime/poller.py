@@ -4,8 +4,7 @@ Starting a thread for each lease would take longer than a call to Redis.
 """
 
 import _thread
-import atexit
-from collections import deque
+import os
 from collections.abc import Callable
 from math import inf
 from typing import Final
@@ -13,7 +12,7 @@ from typing import Final
 from konductor_core.drivers.thread_runtime.runtime import Flag, scheduler
 from konductor_core.values.clock import boottime
 
-__all__ = ["poll"]
+__all__ = ["poll", "stop_polling"]
 
 POLL_INTERVAL: Final = 0.25
 """Seconds."""
@@ -23,42 +22,55 @@ type Check = Callable[[], float | None]
 
 
 class _Poller:
-    """Calls the checks in a loop, and sleeps until the earliest is due."""
+    """Calls all checks in a *round* every `POLL_INTERVAL`, and between two rounds only the checks that are due."""
 
     def __init__(self) -> None:
-        self._new: deque[Check] = deque()
+        self._checks: dict[Check, None] = {}
+        self._urgent: dict[Check, float] = {}
+        """The checks that are due before the next round, with their moments."""
+        self._last_round = -inf
         self._wakes_at = inf
-        self._is_ending = False
-        self._wake, self._ended = Flag(), Flag()
+        self._wake = Flag()
 
     def add(self, check: Check, due: float) -> None:
-        self._new.append(check)
-        if due < self._wakes_at:
+        self._checks[check] = None
+        self._plan(check, due)
+        if due <= self._wakes_at:
             self._wake.set()
+
+    def remove(self, check: Check) -> None:
+        self._checks.pop(check, None)
+        self._urgent.pop(check, None)
 
     def run(self) -> None:
-        checks: list[Check] = []
-        while True:
-            # Reset both before taking the new checks, or one that is added in between could be called too late.
+        process = os.getpid()
+        was_woken = True
+        while os.getpid() == process:  # under gevent, a forked child inherits this loop
+            # Reset both before reading the checks, or one that is added in between could be called too late.
             self._wake, self._wakes_at = Flag(), inf
-            if self._is_ending:
-                break
-            while self._new:
-                checks.append(self._new.popleft())
-            due_times = {check: due for check in checks if (due := check()) is not None}
-            had_checks = bool(checks)
-            checks = list(due_times)
-            if had_checks:  # a program that takes one lease after the other need not wake this thread for each
-                self._wakes_at = min([boottime() + POLL_INTERVAL, *due_times.values()])
-            self._wake.wait(self._wakes_at - boottime())
-        self._ended.set()
+            for check in self._due_checks():
+                self._urgent.pop(check, None)
+                due = check()
+                if due is None:
+                    self.remove(check)
+                else:
+                    self._plan(check, due)
+            if self._checks or was_woken:  # a program that takes one lease after the other need not wake it for each
+                self._wakes_at = min([self._last_round + POLL_INTERVAL, *self._urgent.copy().values()])
+                was_woken = self._wake.wait(min(self._wakes_at - boottime(), POLL_INTERVAL))
+            else:
+                was_woken = self._wake.wait()
 
-    def end(self) -> None:
-        """End the thread at exit. Left to the interpreter, that may fail where no more files can be opened."""
-        if _POLLERS.get(scheduler()) is self:  # a forked child has the hooks of its parent
-            self._is_ending = True
-            self._wake.set()
-            self._ended.wait(1.0)
+    def _due_checks(self) -> list[Check]:
+        now = boottime()
+        if 0 <= now - self._last_round < POLL_INTERVAL:
+            return [check for check, due in self._urgent.copy().items() if due <= now]
+        self._last_round = now
+        return list(self._checks)
+
+    def _plan(self, check: Check, due: float) -> None:
+        if due < self._last_round + POLL_INTERVAL:
+            self._urgent[check] = due
 
 
 _POLLERS: Final[dict[tuple[int, type], _Poller]] = {}
@@ -68,12 +80,17 @@ _POLLERS: Final[dict[tuple[int, type], _Poller]] = {}
 def poll(check: Check, due: float) -> None:
     """Call `check` by the moment `due`, and then at least every `POLL_INTERVAL` seconds until it returns None.
 
-    Raises `RuntimeError` if the thread cannot start.
+    A check that is polled already only gets the new moment. Raises `RuntimeError` if the thread cannot start.
     """
     poller = _POLLERS.get(scheduler())
     if poller is None:
         poller = _Poller()
         _thread.start_new_thread(poller.run, ())
         _POLLERS[scheduler()] = poller
-        atexit.register(poller.end)
     poller.add(check, due)
+
+
+def stop_polling(check: Check) -> None:
+    """Forget a check that would return None from now on."""
+    if poller := _POLLERS.get(scheduler()):
+        poller.remove(check)

@@ -1,16 +1,20 @@
-"""Runs flows that mostly sleep, such as the watch for a lease's `maxHold`, without a thread for each.
+"""Runs flows that mostly sleep, such as a lease's renewals or the watch for its `maxHold`, without a thread for each.
 
 The process's one poller thread notices when a sleep ends. The poller must never wait for Redis, so worker threads make
-the calls. A worker ends when no call is due.
+the calls. A worker ends when no call is due. While no worker can start, the process's spare thread makes the calls.
 """
 
-from collections import deque
+import sys
+import threading
+from functools import partial
+from heapq import heappop, heappush
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
-from weakref import WeakKeyDictionary
+from weakref import WeakValueDictionary
 
 from konductor_core.drivers.thread_runtime.poller import POLL_INTERVAL, poll
 from konductor_core.drivers.thread_runtime.runtime import spawn
+from konductor_core.drivers.thread_runtime.spare_threads import FOR_CALLS
 from konductor_core.errors import KonductorError
 from konductor_core.flows.protocol.steps import Sleep
 from konductor_core.values.clock import boottime
@@ -20,59 +24,99 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.drivers.thread_runtime.runtime import Flag
+    from konductor_core.flows.acquisition.permits import LeaseState
     from konductor_core.flows.protocol.steps import Flow
 
 __all__ = ["Watch"]
 
 
 MAX_WORKERS: Final = 8
-"""The most worker threads of one client. Beyond the first, they start only while calls are late."""
+"""The most worker threads of one client in one namespace. Beyond the first, they start only while calls are late."""
+TURN_SECONDS: Final = 1.0
+"""How long a client may begin calls in the spare thread, before the other clients get their turns."""
 
 
 class _Workers:
-    """The due calls and the worker threads of one client. A silent Redis thus delays no other client."""
+    """The due calls and the worker threads of one client in one namespace.
+
+    A silent Redis thus delays no other client, and a silent server of a Redis Cluster no namespace of another server.
+    """
 
     def __init__(self) -> None:
-        self.due: deque[Callable[[], None]] = deque()
+        self._due: list[tuple[float, int, Callable[[], None]]] = []
+        """A heap, so that a lease with a short TTL does not wait behind thousands with a long one."""
         self._running: list[None] = []  # a list, because threads can append and pop without a lock
+
+    def add(self, call: Callable[[], None], deadline: float) -> None:
+        """Have a worker make a call for a lease that expires at `deadline`."""
+        heappush(self._due, (deadline, id(call), call))
+        self.start(1)
 
     def start(self, max_workers: int) -> None:
         """Start a worker if a call is due and fewer than `max_workers` run."""
-        if self.due and len(self._running) < max_workers:
+        if self._due and len(self._running) < max_workers:
+            is_first = not self._running
             self._running.append(None)
-            if not spawn(self._work):
+            has_started = spawn(self._work)
+            if not has_started and is_first:
+                has_started = FOR_CALLS.get().submit(partial(self._work, TURN_SECONDS))
+            if not has_started:
                 self._running.pop()
 
-    def _work(self) -> None:
+    def _work(self, seconds: float = inf) -> None:
+        until = boottime() + seconds
         try:
-            while self.due:  # no other thread comes between this line and the next
-                self.due.popleft()()
+            while boottime() < until and self._due:  # no other thread comes between this line and `heappop`
+                *_, call = heappop(self._due)
+                call()
         finally:
             self._running.pop()
+            self.start(1)  # for the calls that are left, or were added just now
 
 
-_WORKERS: Final[WeakKeyDictionary[object, _Workers]] = WeakKeyDictionary()
-"""The workers for each driver's `servers`. A forked child makes new `servers`, and so gets new workers."""
+_WORKERS: Final[WeakValueDictionary[tuple[object, str], _Workers]] = WeakValueDictionary()
+"""The workers for a driver's `servers` and a namespace. A forked child makes new `servers`, and so gets new workers."""
 
 
 class Watch[T]:
-    """Runs a flow until `stop` is set. If the flow ends before that, `done` gets its result."""
+    """Runs a flow for a lease until `stop` is set. If the flow ends before that, `done` gets its result.
 
-    def __init__(self, driver: Any, flow: Flow[T], done: Callable[[T], object], stop: Flag) -> None:  # noqa: ANN401 - the driver is a layer above
+    After an unexpected error, `done` gets None.
+    """
+
+    def __init__(
+        self,
+        driver: Any,  # noqa: ANN401 - the driver is a layer above
+        lease: LeaseState,
+        flow: Flow[T],
+        done: Callable[[T | None], object],
+        stop: Flag,
+    ) -> None:
         self._driver = driver
+        self._lease = lease
         self._flow = flow
         self._done = done
         self._stop = stop
-        self._workers = _WORKERS.setdefault(driver.servers, _Workers())
+        self._workers = _WORKERS.setdefault((driver.servers, lease.keys.namespace), _Workers())
         self._wakes_at: float | None = boottime()
         """The end of the flow's sleep; None once the flow has ended."""
         self._is_awake = False
         """True while the flow waits for a worker, or runs in one."""
+        self._in_worker = threading.RLock()
+        """Locked while the flow runs in a worker. Reentrant, because a signal handler may pause during a pause."""
 
-    def start(self) -> None:
-        """Have the poller start the flow within `POLL_INTERVAL`. Do nothing if no thread can start."""
+    def start(self, within: float = POLL_INTERVAL) -> None:
+        """Have the poller start the flow `within` so many seconds. Do nothing if no thread can start."""
         with tolerate(RuntimeError):  # no thread can start
-            poll(self._check, boottime() + POLL_INTERVAL)
+            poll(self._check, boottime() + within)
+            FOR_CALLS.get().start()
+
+    def pause(self) -> None:
+        """Set `stop`, and wait for the flow's last call unless the interpreter exits."""
+        self._stop.set()
+        if not sys.is_finalizing():
+            with self._in_worker:
+                pass
 
     def _check(self) -> float | None:
         """Hand the flow to a worker if its sleep has ended. Return when to check again, or None after its end."""
@@ -87,25 +131,30 @@ class Watch[T]:
             self._workers.start(MAX_WORKERS if is_late else 1)
         else:
             self._is_awake, self._wakes_at = True, now
-            self._workers.due.append(self._resume)
-            self._workers.start(1)
+            self._workers.add(self._resume, self._lease.deadline)
         return inf
 
     def _resume(self) -> None:
         """Run the flow up to its next sleep, in a worker thread."""
         wakes_at = None
         try:
-            if not self._stop.is_set():
-                wakes_at = self._driver.run(self._until_sleep())
+            with self._in_worker:
+                if not self._stop.is_set():
+                    wakes_at = self._driver.run(self._until_sleep())
+        except BaseException:
+            self._done(None)
+            raise
         finally:
             self._wakes_at = wakes_at
             self._is_awake = False
+        if wakes_at is not None:
+            poll(self._check, wakes_at)  # under a short TTL, the poller's next round would be too late
 
     def _until_sleep(self) -> Flow[float | None]:
         """Pass on the flow's steps up to its next sleep. Return the end of that sleep, or None after the flow's end."""
         try:
             step = next(self._flow)
-            while not (isinstance(step, Sleep) and step.seconds > 0):
+            while not isinstance(step, Sleep):  # even one of 0 s, or a flow with slow calls would keep its worker
                 try:
                     result = yield step
                 except KonductorError as error:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.drivers._sync.waits import Session
+from konductor_core.drivers.thread_runtime import watches
 from konductor_core.flows.acquisition import leases
 from konductor_core.handles import lease
 from konductor_sidecar.init_end import end_init
@@ -19,19 +19,19 @@ class Background:
 
     def __init__(self, sandbox, monkeypatch):
         self._sandbox, self._monkeypatch = sandbox, monkeypatch
-        self._checks, self._threads = [], []
+        self._checks, self._threads = {}, []
         monkeypatch.setattr(lease.Lease, "_start_renewal", START_RENEWAL)
-        monkeypatch.setattr(lease, "poll", lambda check, _: self._checks.append(check))
-        monkeypatch.setattr(lease, "spawn", self._spawn)
+        for module in (lease, watches):
+            monkeypatch.setattr(module, "poll", self._checks.__setitem__)
+            monkeypatch.setattr(module, "spawn", self._spawn)
 
     def _spawn(self, work):
         self._threads.append(work)
         return True
 
     def turn(self):
-        """Let half a TTL pass, run each thread until it would sleep, and return how many renewals were tried."""
+        """Let half a TTL pass, do all work that is due, and return how many renewals were tried."""
         self._sandbox.advance(TTL / 2)
-        self._checks = [check for check in self._checks if check() is not None]
         calls, renew = [], leases._renewal
 
         def counted(*arguments):
@@ -39,11 +39,20 @@ class Background:
             return renew(*arguments)
 
         with self._monkeypatch.context() as patch:
-            patch.setattr(Session, "_pause", lambda session, seconds: seconds > 0 or session._stop.is_set())
             patch.setattr(leases, "_renewal", counted)
-            for work in self._threads:
-                work()
+            self._do_due_work()
         return len(calls)
+
+    def _do_due_work(self):
+        while True:
+            before = self._checks.copy()
+            for check in before:
+                if check() is None:
+                    del self._checks[check]
+            if not self._threads and self._checks == before:
+                return
+            while self._threads:
+                self._threads.pop(0)()
 
 
 @pytest.fixture
