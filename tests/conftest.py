@@ -73,6 +73,14 @@ def _bare_machine(pytestconfig: pytest.Config) -> None:
     needs.is_quick_tier = pytestconfig.getoption("tier") == "quick"
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _no_warnings_about_abandoned_leases() -> Iterator[None]:
+    """Tests drop leases to keep a lock taken. The warning would come a second later, perhaps in another test."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("konductor_core.handles.abandonment.Reachability.is_warning_due", lambda *_: False)
+        yield
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:

@@ -10,7 +10,7 @@ import inspect
 import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
-from functools import wraps
+from functools import partial, wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Protocol, Self, cast
 
@@ -18,6 +18,7 @@ from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag, check_call
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
+from konductor_core.handles.abandonment import warn_abandoned
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.lease_base import LeaseBase, Limited
 from konductor_core.settings.callers import current_thread_or_task
@@ -138,7 +139,7 @@ class AsyncLease(LeaseBase):
         The lease is held until it is released, and only then the other request is granted.
         """
         self._state.check_process()
-        return self._watch_superseded()
+        return self._for_library._watch_superseded()  # noqa: SLF001 - our own
 
     def _watch_superseded(self) -> asyncio.Event:
         """Return the event `superseded`. Start the task that sets it, if that is needed and has not been done."""
@@ -161,7 +162,7 @@ class AsyncLease(LeaseBase):
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
         self._state.check_process()
-        return self._watch_max_hold()
+        return self._for_library._watch_max_hold()  # noqa: SLF001 - our own
 
     def _watch_max_hold(self) -> asyncio.Event:
         """Return the event `overdue`. Start the task that sets it, if that is needed and has not been done."""
@@ -257,6 +258,7 @@ class AsyncLease(LeaseBase):
             raise
         if shares:
             shares.end(state.token)
+            shares.forget(covered)
         return answer
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
@@ -294,9 +296,8 @@ class AsyncLease(LeaseBase):
     def _start_renewal(self, *, at_once: bool = False) -> None:
         """Start the task that renews the lease or confirms its grant. If neither is needed, only watch the deadline."""
         if (self._renewing or self._state.confirmation) and self._state.ttl_ms and not self._state.reason:
-            self._renewal = _LeaseTask(
-                lambda renewal: self._keep_renewed(renewal, at_once=at_once), self._state.keys.name
-            )
+            keep_renewed = partial(self._for_library._keep_renewed, at_once=at_once)  # noqa: SLF001 - our own
+            self._renewal = _LeaseTask(keep_renewed, self._state.keys.name)
             self._watchdog = leases.Watchdog(self._state, self._early)
             self._watchdog.check(boottime())  # the task sets the timer: most leases are released before it begins
         else:
@@ -319,8 +320,10 @@ class AsyncLease(LeaseBase):
             due = self._watchdog.check(now)
             if due is None:
                 self._expire()
-            else:
-                self._timer = asyncio.get_running_loop().call_later(due - now, self._watch_deadline)
+                return
+            self._timer = asyncio.get_running_loop().call_later(due - now, self._for_library._watch_deadline)  # noqa: SLF001 - our own
+            if self._is_newly_abandoned(now):
+                asyncio.get_running_loop().call_soon(warn_abandoned, self.ref, state.holder)
 
     async def _end_renewal(self) -> None:
         """Stop the background renewal, and wait for its call. If that arrived later, it would restore the old TTL."""
@@ -369,7 +372,7 @@ class AsyncLease(LeaseBase):
             self._group_lost.set()
 
     def _call_on_lost(self, on_lost: Callable[[AsyncLease], object]) -> None:
-        result = on_lost(self)
+        result = on_lost(self._for_program)
         if inspect.isawaitable(result):
             task = asyncio.ensure_future(result)
             _CALLBACKS.add(task)

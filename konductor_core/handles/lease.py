@@ -25,6 +25,7 @@ from konductor_core.drivers.thread_runtime.watches import Watch
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
+from konductor_core.handles.abandonment import warn_abandoned
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.lease_base import LeaseBase, Limited
 from konductor_core.settings.callers import current_thread_or_task
@@ -123,7 +124,7 @@ class Lease(LeaseBase):
         The lease is held until it is released, and only then the other request is granted.
         """
         self._state.check_process()
-        return self._watch_superseded()
+        return self._for_library._watch_superseded()  # noqa: SLF001 - our own
 
     def _watch_superseded(self) -> threading.Event:
         """Return the event `superseded`. The first call starts the watch that sets it, if one is needed."""
@@ -141,7 +142,7 @@ class Lease(LeaseBase):
         A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
         """
         self._state.check_process()
-        return self._watch_max_hold()
+        return self._for_library._watch_max_hold()  # noqa: SLF001 - our own
 
     def _watch_max_hold(self) -> threading.Event:
         """Return the event `overdue`. The first call starts the watch that sets it, if one is needed."""
@@ -236,6 +237,7 @@ class Lease(LeaseBase):
             raise
         if shares:
             shares.end(state.token)
+            shares.forget(covered)
         return answer
 
     def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
@@ -277,7 +279,7 @@ class Lease(LeaseBase):
             self._renewal.stop()
         if self._is_given_up or state.reason or state.is_start or sys.is_finalizing():
             return
-        self._renewal = _Renewal(self, at_once=at_once)
+        self._renewal = _Renewal(self._for_library, at_once=at_once)
         if state.ttl_ms:
             self._renewal.start()
         if self._on_lost is not None:
@@ -302,7 +304,7 @@ class Lease(LeaseBase):
 
     def _call_on_lost(self) -> None:
         try:
-            result = None if self._on_lost is None else self._on_lost(self)
+            result = None if self._on_lost is None else self._on_lost(self._for_program)
             if inspect.iscoroutine(result):
                 asyncio.run(result)  # `check_callback` cannot detect a plain function that returns a coroutine
         except Exception:  # noqa: BLE001 - the caller may be the thread that watches all leases
@@ -384,6 +386,10 @@ class _Renewal:
         if due is None:
             self._lease._expire()  # noqa: SLF001
             return None
+        if self._lease._is_newly_abandoned(now):  # noqa: SLF001
+            warn = partial(warn_abandoned, self._state.keys.id, self._state.holder)
+            if not spawn(warn):  # not in this thread: the program's log handler may block
+                FOR_CALLBACKS.get().submit(warn)
         if now >= self._watch_starts_at:
             self._watch_starts_at = inf
             if not self._driver.is_closed:

@@ -5,10 +5,11 @@ Work is *superseded* if it is skipped or cancelled in favour of other work, beca
 
 import logging
 import os
+import weakref
 from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol, overload
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self, overload
 
 from konductor_core.errors import LeaseLost
 from konductor_core.flows.acquisition.leases import ENDED, expiry_reason
@@ -16,6 +17,7 @@ from konductor_core.flows.acquisition.permits import released
 from konductor_core.flows.acquisition.refusals import exceeded
 from konductor_core.flows.acquisition.release_retries import ReleaseRetry, is_worth_retrying
 from konductor_core.handles import lock_compat_hints
+from konductor_core.handles.abandonment import Reachability
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
@@ -66,8 +68,10 @@ class LeaseBase:
     _group_overdue: Any = None
     exceeded_ms = 0
     """The `maxHold` in milliseconds that it has exceeded, once `overdue` is set."""
-    _taker: Any = None
-    """The thread or task that has acquired the lease."""
+    _taker_reference: weakref.ref[object]
+    """Weak, because a failed task keeps its variables alive through its traceback, and with them the lease."""
+    _reachability: Reachability[Self] | None = None
+    """Set if the program has got a twin of the lease: see `abandonment.py`."""
     _listed_in: dict[Any, None] | None = None
     """The leases of its handle, from which this one removes itself at its release."""
     _shares: Shares | None = None
@@ -88,6 +92,8 @@ class LeaseBase:
     @property
     def holder(self) -> str:
         """The holder's name."""
+        if self._reachability is not None:
+            self._reachability.may_warn = False  # with the name, any handle can release the lease
         return self._state.holder
 
     @property
@@ -140,6 +146,37 @@ class LeaseBase:
         """True if this process acquired the lease itself, and did not get it by a fork or a pickle."""
         return self._state.process == os.getpid()
 
+    @property
+    def _taker(self) -> object:
+        """The thread or task that has acquired the lease. Once that is garbage, an object that is no caller."""
+        return self._taker_reference() or self._taker_reference
+
+    @_taker.setter
+    def _taker(self, taker: object) -> None:
+        self._taker_reference = weakref.ref(taker)
+
+    def _watch_abandonment(self, handle_leases: object = None) -> Self:
+        """Warn if the program abandons the lease. Return the twin, which the program must get in place of the lease."""
+        self._reachability = Reachability(self, handle_leases)
+        return self._for_program
+
+    @property
+    def _for_program(self) -> Self:
+        """The object by which the program knows the lease."""
+        return self._reachability.twin_of(self) if self._reachability else self
+
+    @property
+    def _for_library(self) -> Self:
+        """The object by which the library knows the lease. Work in the background must refer to no other."""
+        lease = self._reachability.lease() if self._reachability else None
+        return lease or self
+
+    def _is_newly_abandoned(self, now: float) -> bool:
+        """Return True, once, if the lease is renewed although the program can no longer release it."""
+        if self._reachability is None or self._driver.is_closed:
+            return False
+        return self._reachability.is_warning_due(self._taker, now)
+
     def _new_ttl_ms(self, ttl: Duration | None) -> int | None:
         """Return the TTL for a renewal. It may be 0 in a pod, and for a lease that has no end already."""
         if ttl is None:
@@ -153,6 +190,9 @@ class LeaseBase:
             self._renew_from_now_on()
 
     def _renew_from_now_on(self) -> None:
+        raise NotImplementedError
+
+    def _give_up(self) -> None:
         raise NotImplementedError
 
     def _expire(self) -> None:
@@ -207,9 +247,11 @@ class LeaseBase:
             raise LeaseLost(f"{self.ref} was lost while held: {self._state.reason or ENDED}")
 
     def _unlist(self) -> None:
-        """Remove the lease from those that its handle remembers."""
+        """Remove the lease from those that its handle remembers, and from the shares of its holder."""
         if self._listed_in:
-            self._listed_in.pop(self, None)
+            self._listed_in.pop(self._for_library, None)
+        if self._shares:
+            self._shares.forget([self])
 
     def _warn_if_taken_again(self) -> None:
         """Warn at the end of a block that has unlocked and locked again. `threading` would release that lock here."""
@@ -283,7 +325,7 @@ class LeaseBase:
             state = f"{about(round(seconds_left * 1000))} left"
         else:
             state = "ended"
-        return f"<{type(self).__name__} of {self.ref}, holder {self.holder}, token {self.token}, {state}>"
+        return f"<{type(self).__name__} of {self.ref}, holder {self._state.holder}, token {self.token}, {state}>"
 
     def __reduce__(self) -> tuple[Any, ...]:
         state = copy(self._state)
@@ -336,6 +378,10 @@ class LeasesBase[H: LeaseBase](Sequence[H]):
     def superseded_by(self) -> str:
         """The holder that has asked one of them to stop, once `superseded` is set."""
         return next((lease.superseded_by for lease in self if lease.superseded_by), "")
+
+    def _watch_abandonment(self) -> None:
+        """Warn about each lease that the program abandons."""
+        self._leases = tuple(lease._watch_abandonment() for lease in self)  # noqa: SLF001 - our own
 
     def check_process(self) -> None:
         """Raise `NotHolder` in any process but the one that acquired the leases."""

@@ -30,11 +30,13 @@ class Share(Protocol):
 
     _state: LeaseState
     _shares: Shares | None
-    _taker: object
-    """The thread or task that has acquired the lease."""
     _is_given_up: bool
     _is_ended_by_retry: bool
     _released: bool
+
+    @property
+    def _taker(self) -> object:
+        """The thread or task that has acquired the lease."""
 
     @property
     def token(self) -> int:
@@ -47,6 +49,8 @@ class Share(Protocol):
     @property
     def is_start(self) -> bool:
         """True if it only counts in the window of a semaphore."""
+
+    def _give_up(self) -> None: ...
 
     def _lose_from_any_thread(self, reason: str) -> None: ...
 
@@ -97,6 +101,11 @@ class Shares:
         Requests that still wait for Redis are spared: most are granted long after the release has given up.
         """
         self._mark_lost(self.with_token(token))
+
+    def forget(self, leases: Iterable[Share]) -> None:
+        """Remove leases whose release Redis has answered. Each later release would otherwise walk them."""
+        for lease in leases:
+            self._leases.discard(weakref.ref(lease))
 
     def _live_leases(self) -> list[Share]:
         """Return the leases that have not been garbage-collected."""

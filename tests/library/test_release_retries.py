@@ -5,6 +5,7 @@ import inspect
 import os
 import subprocess
 import sys
+import threading
 
 import pytest
 
@@ -294,7 +295,7 @@ async def test_renewals_through_the_lease_do_not_prevent_the_retry(outage, holde
 
 async def test_the_release_of_a_lease_that_was_marked_as_lost_is_retried(outage):
     lease = await done(outage.k.mutex("m").lock(holder="loader"))
-    lease._taker = object()  # as if another thread or task had acquired it
+    lease._taker = threading.Thread()  # as if another thread or task had acquired it
     await outage.fail(lambda: outage.k.mutex("m").unlock("loader"))
     assert lease.lost.is_set()
     await outage.fail(lambda: end_block(lease))

@@ -6,6 +6,8 @@ import threading
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
+from konductor_core.drivers.thread_runtime import poller
+from konductor_core.drivers.thread_runtime.runtime import scheduler
 from tests.library.threads import in_a_thread
 from tests.support.servers import PATIENCE
 
@@ -49,6 +51,38 @@ def test_blocks_and_earlier_leases_end_no_other_share(named, caplog):
 def test_a_thread_that_unlocks_through_another_handle_has_lost_nothing(named, caplog):
     lease = named.mutex("m").lock()
     assert (named.mutex("m").unlock(), lease.lost.is_set(), caplog.messages) == ("released", False, [])
+
+
+@pytest.mark.parametrize(
+    "release",
+    [
+        lambda lease, _: lease.release(),
+        lambda lease, _: lease.__exit__(None),
+        lambda _, k: k.mutex("m").unlock(),
+        lambda _, k: k.mutex("m").unlock("service"),
+        lambda _, k: in_a_thread(k.mutex("m").unlock),
+        lambda _, k: k.acquire_all({"mutex/m": 1}).release(),
+    ],
+    ids=["lease", "block", "handle", "name", "thread", "other share"],
+)
+def test_a_released_lease_leaves_the_shares_and_the_poller_at_once(named, release):
+    lease = named.mutex("m").lock()
+    polled = poller._POLLERS[scheduler()]._checks
+    assert (lease._shares._live_leases(), lease._renewal._check in polled) == ([lease], True)
+    release(lease, named)
+    assert (lease._shares._live_leases(), lease._renewal._check in polled, lease.expires_in) == ([], False, 0)
+
+
+async def test_a_released_lease_of_a_task_leaves_the_shares_at_once(any_server):
+    async with AsyncKonductor(any_server.url, namespace="team", holder="service") as k:
+        await k.mutex("m").define(keyed=True)
+        await k.once("o").define()
+        first, second = await k.mutex("m", key="a").lock(), await k.mutex("m", key="b").lock()
+        run = await k.once("o").begin()
+        await first.release()
+        await k.mutex("m", key="b").unlock()
+        await run.complete()
+        assert [(lease._shares._live_leases(), lease.expires_in) for lease in (first, second, run)] == [([], 0)] * 3
 
 
 def test_a_grant_that_a_release_has_overtaken_is_lost(named, monkeypatch):

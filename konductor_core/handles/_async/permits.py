@@ -177,6 +177,7 @@ class AsyncPermitHandle(AsyncHandle):
         request.claims &= confirms_itself(renewing=bool(renew))
         acquired = self._acquired or self.__dict__.setdefault("_acquired", AcquiredLeases())
         shares = shares_of(self._caller.client, request.objects[0], request.holder) if request.client else None
+        may_be_abandoned = renew and not for_block and holder is None and not self._caller.holder
 
         def make_lease(states: list[LeaseState]) -> AsyncLease:
             lease = self._lease(driver, states[0], renewing=renew, on_lost=on_lost, early=early)
@@ -184,7 +185,7 @@ class AsyncPermitHandle(AsyncHandle):
                 acquired.add(lease)
             if shares:
                 shares.join(lease, request.began)
-            return lease
+            return lease._watch_abandonment(acquired) if may_be_abandoned else lease  # noqa: SLF001 - our own
 
         return flows.permits.acquire(request, wait_ms, must_exist=must_exist), make_lease
 
@@ -192,7 +193,8 @@ class AsyncPermitHandle(AsyncHandle):
         """Return the lease that this thread or task has acquired through this handle. None if `holder` is named."""
         if holder is not None or self._acquired is None:
             return None
-        return self._acquired.own(token)
+        lease = self._acquired.own(token)
+        return lease._for_program if lease else None  # noqa: SLF001 - our own
 
     def holder_name(self, name: str | None = None) -> str:
         """Return the name under which the object lists a holder, by default this pod or process.
@@ -357,7 +359,7 @@ class AsyncPermitHandle(AsyncHandle):
     async def _release_by_name(self, holder: str | None, token: int | None, spared: object = None) -> Released:
         """End a holder's lease, and set `lost` on this client's acquires under that holder.
 
-        The acquires of the thread or task `spared` are not marked as lost.
+        The acquires of the thread or task `spared` count as released, not as lost.
         """
 
         async def release(keys: ObjectKeys) -> Released:
@@ -370,9 +372,14 @@ class AsyncPermitHandle(AsyncHandle):
             if token is not None and token != ended_token:
                 ended_token = 0  # the call is for a lease that this client does not have
             # Before the call, which may grant the lock to a rival, and after it, for acquires that joined meanwhile.
-            shares.end(ended_token, spared=spared)
+            covered = shares.end(ended_token, spared=spared)
             outcome = await self._driver.run(flows.permits.release(keys, name, token, member=self._caller.member))
             shares.end(ended_token, spared=spared)
+            shares.forget(covered)
+            for lease in covered:
+                if lease._taker is spared and not outcome.was_lost:  # noqa: SLF001 - our own
+                    lease._give_up()  # noqa: SLF001 - or its next renewal would report a loss
+                    lease._released = True  # noqa: SLF001 - our own
             return outcome
 
         return await self._use(release)

@@ -224,6 +224,8 @@ class Konductor:
             leases = handles.leases.Leases.of(self.driver, states, renewing=renew, on_lost=on_lost)
             for shares, lease in zip(shares_per_object, leases, strict=False):
                 shares.join(lease, request.began)
+            if renew and holder is None and not self._caller.holder:
+                leases._watch_abandonment()  # noqa: SLF001 - our own
             return leases
 
         flow = flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist)
