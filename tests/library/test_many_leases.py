@@ -141,7 +141,7 @@ def work():
     lease = two.acquire(ttl="3s", renew=True)
     while not two.status().counters["renewals"] and not lease.lost.is_set():
         time.sleep(0.01)
-    print(lease.release())
+    print(lease.lost.is_set(), lease.release())
 
 two.acquire().release()
 """
@@ -150,4 +150,4 @@ two.acquire().release()
 def test_leases_are_renewed_while_exit_handlers_run(k, any_server):
     command = [sys.executable, "-c", EXITING, any_server.url]
     done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True)
-    assert (done.stdout, done.stderr) == ("released\n", "")
+    assert (done.stdout, done.stderr) == ("False released\n", "")

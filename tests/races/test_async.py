@@ -176,7 +176,8 @@ def test_a_wait_that_is_cancelled_leaves_nothing_behind(any_server: Server, k: K
 def test_closing_ends_every_wait_and_closes_every_connection(any_server: Server, k: Konductor) -> None:
     k.semaphore("one").acquire(holder="other")
     with any_server.client() as client:
-        before = len(client.client_list())
+        # Compare IDs, not numbers: the garbage collector may close a client of an earlier test meanwhile.
+        before = {row["id"] for row in client.client_list()}
 
         async def work(konductor: AsyncKonductor) -> None:
             waits: list[Any] = [konductor.semaphore("one").acquire() for _ in range(TASKS)]
@@ -189,7 +190,7 @@ def test_closing_ends_every_wait_and_closes_every_connection(any_server: Server,
             assert [type(end) for end in ends] == [Unavailable] * len(tasks)
 
         run(any_server.url, work)
-        until(lambda: len(client.client_list()) == before, "no connection is left")
+        until(lambda: {row["id"] for row in client.client_list()} <= before, "no connection is left")
 
 
 def test_a_request_that_is_cancelled_at_any_moment_of_its_grant_holds_nothing(any_server: Server, k: Konductor) -> None:
