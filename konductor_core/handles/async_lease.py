@@ -15,6 +15,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Protocol, Self, cast
 
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag, check_callback, finish, outlast
+from konductor_core.drivers.asyncio_runtime.ticks import call_within
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
@@ -99,8 +100,8 @@ class AsyncLease(LeaseBase):
 
     _driver: AsyncDriver
     _renewal: _LeaseTask | None = None
-    _timer: asyncio.TimerHandle | None = None
-    """Calls `_watch_deadline` when the deadline must be checked next."""
+    _cancel_timer: Callable[[], object] | None = None
+    """Cancels the next call of `_watch_deadline`."""
     _watchdog: leases.Watchdog | None = None
     _is_lost_used = False
     """True once the program has read `lost`. The deadline is then watched even without renewals."""
@@ -187,7 +188,7 @@ class AsyncLease(LeaseBase):
             asyncio.get_running_loop()
             if self._state.has_expired(boottime()):
                 self._expire()
-            elif not was_used and self._timer is None:
+            elif not was_used and self._cancel_timer is None:
                 self._watch_deadline()
         return self._lost
 
@@ -286,8 +287,8 @@ class AsyncLease(LeaseBase):
             self._superseded_watch.stop()
         if self._renewal is not None:
             self._renewal.stop()
-        if self._timer is not None:
-            self._timer.cancel()
+        if self._cancel_timer is not None:
+            self._cancel_timer()
 
     def _renew_from_now_on(self) -> None:
         if self._renewal is None or self._renewal.is_done:  # else the task that confirms the grant goes on to renew
@@ -311,9 +312,9 @@ class AsyncLease(LeaseBase):
         """
         state = self._state
         now = boottime()
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        if self._cancel_timer is not None:
+            self._cancel_timer()
+            self._cancel_timer = None
         is_wanted = self._renewing or state.is_claim or self._is_lost_used
         if is_wanted and state.ttl_ms and not state.reason and not self._is_given_up:
             self._watchdog = self._watchdog or leases.Watchdog(state, self._early)
@@ -321,7 +322,7 @@ class AsyncLease(LeaseBase):
             if due is None:
                 self._expire()
                 return
-            self._timer = asyncio.get_running_loop().call_later(due - now, self._for_library._watch_deadline)  # noqa: SLF001 - our own
+            self._cancel_timer = call_within(due - now, self._for_library._watch_deadline)  # noqa: SLF001 - our own
             if self._is_newly_abandoned(now):
                 asyncio.get_running_loop().call_soon(warn_abandoned, self.ref, state.holder)
 

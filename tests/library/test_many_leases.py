@@ -1,15 +1,17 @@
-"""The threads that renew the leases of a process: few, independent between clients, and never the program's own."""
+"""The threads and timers that renew the leases of a process: they are few, and no client delays another."""
 
+import asyncio
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
-from konductor_core import Konductor
+from konductor_core import AsyncKonductor, Konductor
 from konductor_core.drivers.thread_runtime import watches
 from konductor_core.flows.acquisition import leases
-from tests.support.servers import PATIENCE, full_of_threads, until
+from tests.support.servers import PATIENCE, eventually, full_of_threads, until
 
 HOUR = 3600
 
@@ -46,6 +48,19 @@ def test_many_leases_share_a_few_threads(keyed, clock):
     held = [keyed.mutex("m", key=key).lock() for key in range(100)]
     let_renew(clock, held)
     assert len(sys._current_frames()) < before + 50
+
+
+async def test_the_leases_of_tasks_share_a_timer_that_notices_a_sleep_of_the_machine(keyed, any_server, monkeypatch):
+    async with AsyncKonductor(any_server.url, namespace="team") as k:
+        held = [await k.mutex("m", key=key).lock() for key in range(50)]
+        await asyncio.sleep(0)
+        assert sum(not timer.cancelled() for timer in asyncio.get_running_loop()._scheduled) < 10
+        deadlines, read = [lease._state.deadline for lease in held], time.clock_gettime
+        monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + HOUR / 2)
+        await eventually(lambda: min(lease._state.deadline for lease in held) > max(deadlines), "each is renewed")
+        losses = [lease.lost for lease in held]
+        monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + 2 * HOUR)
+        await eventually(lambda: all(lost.is_set() for lost in losses), "each is lost")
 
 
 def test_each_form_is_renewed_although_no_thread_can_start_after_the_acquire(keyed, clock):
@@ -133,7 +148,7 @@ def test_a_slow_on_lost_delays_no_renewal_although_no_thread_can_start(keyed, cl
 
 EXITING = """
 import atexit, sys, time
-from konductor_core import Konductor
+from konductor_core import AsyncKonductor, Konductor
 two = Konductor(sys.argv[1], namespace="team").semaphore("two")
 
 @atexit.register  # before the first lease, like the handler that joins the workers of `multiprocessing`

@@ -30,7 +30,7 @@ from konductor_core.flows.protocol.steps import (
     Subscribe,
 )
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
-from konductor_core.values.clock import LOOK, boottime
+from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
 
 if TYPE_CHECKING:
@@ -195,12 +195,8 @@ class Session:
 
     def _pause(self, seconds: float) -> bool:
         """Wait for `seconds` of the boot clock; return whether the flow was told to stop."""
-        end = boottime() + seconds
         stop = self._stop or Flag()
-        while (seconds_left := end - boottime()) > 0:
-            if stop.wait(min(seconds_left, LOOK)):
-                break
-        return stop.is_set()
+        return stop.wait_until(boottime() + seconds)
 
     def _lost(self, error: RedisError) -> None:
         """Close the connection after an error, and record what it says about the servers."""

@@ -9,6 +9,7 @@ from contextlib import nullcontext, suppress
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.drivers.asyncio_runtime.ticks import call_within
 from konductor_core.drivers.failures import no_answer
 from konductor_core.values.clock import boottime
 
@@ -95,6 +96,29 @@ class AsyncFlag:
         with suppress(TimeoutError):
             async with at_most(seconds):
                 await self._event.wait()
+        return self.is_set()
+
+    async def wait_until(self, end: float) -> bool:
+        """Wait until the flag is set, at most until the moment `end` of the boot clock; return whether it is set."""
+        cancel_check: Callable[[], object]
+
+        def check_clock() -> None:  # a callback, because waking the task for each check would take much longer
+            nonlocal cancel_check
+            seconds_left = end - boottime()
+            if seconds_left > 0:
+                cancel_check = call_within(seconds_left, check_clock)
+            else:
+                timeout.reschedule(0)
+
+        seconds = end - boottime()
+        if seconds > 0:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None) as timeout:
+                    cancel_check = call_within(seconds, check_clock)
+                    try:
+                        await self._event.wait()
+                    finally:
+                        cancel_check()
         return self.is_set()
 
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.drivers.failures import no_answer
 from konductor_core.drivers.thread_runtime.forks import prepare_for_forks
-from konductor_core.values.clock import boottime
+from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import tolerate
 
 if TYPE_CHECKING:
@@ -99,6 +99,13 @@ class Flag:
     def wait(self, seconds: float = inf) -> bool:
         """Wait until the flag is set, at most `seconds`; return whether it is set."""
         return self._set or self._unset.acquire(timeout=-1 if seconds == inf else max(0.0, seconds)) or self._set
+
+    def wait_until(self, end: float) -> bool:
+        """Wait until the flag is set, at most until the moment `end` of the boot clock; return whether it is set."""
+        while (seconds_left := end - boottime()) > 0:
+            if self.wait(min(seconds_left, LOOK)):
+                break
+        return self._set
 
 
 class Background:
