@@ -26,6 +26,7 @@ NAMES: Final = (
     "expiry",
     "dead_waiters",
     "many_waiters",
+    "renewed_leases",
     "barrier",
     "memory",
     "startup",

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 
 from redis.asyncio import Redis
 
-from benchmarks.figures import Line, at_least, line, ratios
+from benchmarks.figures import Line, at_least, at_most, line, ratios
 from benchmarks.harness import NAMESPACE, Place, interleave
 from benchmarks.peers import EVAL, LOCK, PY_LOCK, TTL, eval_semaphore, python_redis_lock
 from konductor_core import AsyncKonductor
@@ -19,6 +19,7 @@ TITLE: Final = "Acquire and release, one process"
 PAIRS: Final = 50
 """Pairs in a round."""
 OURS: Final = "Konductor"
+NAMED: Final = "Konductor with a named holder"
 ASYNC: Final = "asyncio: "
 
 
@@ -31,6 +32,9 @@ def run(place: Place) -> list[Line]:
     lines = [line(name, [each * 1e6 for each in times], "µs") for name, times in seconds.items()]
     for name, peer in ((OURS, PY_LOCK), (ASYNC + OURS, ASYNC + PY_LOCK)):
         lines.append(line(f"speed of {name} / {PY_LOCK}", ratios(seconds[peer], seconds[name]), "", at_least(0.85)))
+    for runtime in ("", ASYNC):
+        slower = ratios(seconds[runtime + NAMED], seconds[runtime + OURS])
+        lines.append(line(f"{runtime}{NAMED} / without one", slower, "", at_most(1.3)))
     return lines
 
 
@@ -54,6 +58,7 @@ def _in_threads(place: Place, rounds: int) -> dict[str, list[float]]:
         semaphore = k.semaphore("x")
         contenders: dict[str, Callable[[], object]] = {
             OURS: lambda: semaphore.acquire().release(),
+            NAMED: lambda: semaphore.acquire(holder="worker").release(),
             PY_LOCK: redis_py,
             LOCK: redis_lock,
             EVAL: semaphore_eval,
@@ -68,6 +73,9 @@ def _in_tasks(place: Place, rounds: int) -> dict[str, list[float]]:
     async def ours() -> None:
         await (await semaphore.acquire()).release()
 
+    async def named() -> None:
+        await (await semaphore.acquire(holder="worker")).release()
+
     async def redis_py() -> None:
         await lock.acquire()
         await lock.release()
@@ -79,6 +87,7 @@ def _in_tasks(place: Place, rounds: int) -> dict[str, list[float]]:
     with asyncio.Runner() as runner:
         contenders = {
             ASYNC + OURS: lambda: runner.run(many(ours)),
+            ASYNC + NAMED: lambda: runner.run(many(named)),
             ASYNC + PY_LOCK: lambda: runner.run(many(redis_py)),
         }
         found = interleave(contenders, rounds=rounds, each=1)
