@@ -21,8 +21,8 @@ LOCAL_CONTAINER: Final = "KONDUCTOR_LOCAL_CONTAINER"
 MOUNTINFO: Final = "/proc/self/mountinfo"
 _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})(?:/|$)")
 """Matches the pod's uid in a path on the node."""
-_TERMINATION_LOG: Final = r"/pods/[0-9a-f-]{36}/containers/([-a-z0-9]+)/([0-9a-f]+) /dev/termination-log "
-"""Matches the mount of a file that the kubelet makes anew for each start of a container."""
+_TERMINATION_LOG: Final = r"/pods/[0-9a-f-]{36}/containers/([-a-z0-9]+)/([0-9a-f]+) /"
+"""Matches the mount of a file that the kubelet makes anew for each start of a container, at any path."""
 _KUBELET_FILES: Final = {"/etc/hosts", "/dev/termination-log"}
 _PLACE_OF_PROCESS: Final = "//process/"
 """The beginning of an `Owner.place` that names a process. Lua takes any text that begins with a slash for no pod."""
