@@ -242,9 +242,10 @@ class App:
         """Return the keyword arguments for a method such as `client.mutex`: `{"name": "table", "key": "orders"}`."""
         return {"name": ref.name, "key": ref.key or None}
 
-    def permits(self, ref: ObjectRef) -> PermitHandle:
-        """Return the handle of an object that grants permits."""
-        return cast("PermitHandle", self.handle(ref))
+    def permits(self, ref: ObjectRef, client: Konductor | None = None) -> PermitHandle:
+        """Return the handle of an object that grants permits, by default on the usual client of its namespace."""
+        handle = getattr(client, Kind(ref.kind).key)(**self.named(ref)) if client else self.handle(ref)
+        return cast("PermitHandle", handle)
 
     def report(self, ref: ObjectRef, text: str, fields: Mapping[str, object]) -> None:
         """Print the result of a command: a line of text, or the object and the fields as JSON or YAML."""

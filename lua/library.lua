@@ -72,6 +72,7 @@
 --@include lib/finish
 --@include lib/permit_lifecycle
 --@include lib/shortcuts
+--@include lib/scripts
 --@include permit_release
 --@include permit_renew
 --@include lib/binding
@@ -85,7 +86,6 @@
 --@include permit_read
 --@include awaited_read
 
---@include lib/scripts
 --@include lib/holding
 --@include lib/acquire_arguments
 --@include lib/forecast

@@ -1,7 +1,8 @@
 -- Marks the object done. No other runner begins afterwards, and every waiter is told.
 -- KEY: object
--- ARGV: request holder token result
+-- ARGV: request holder token result scripts?
 -- REPLY: code next_change_ms executor
+-- REPLY: with `held`, `executor` has the scripts that `scripts` must name: see lib/scripts
 -- GUARANTEE: one completion per epoch, by the holder of the lease to run; a retry gets the first reply.
 --
 -- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
@@ -16,6 +17,7 @@
 --@import once: lease_to_run, stop_running
 --@import permits: lifecycle, object_for
 --@import retries: recall_reply, remember
+--@import scripts: scripts
 
 -- Answers a caller of a Once that is done: ALREADY for the runner that has completed it, and DONE for any other caller,
 -- which is too late. The second result is the executor. An empty `token` matches any run of the holder.
@@ -36,6 +38,10 @@ local function complete(object, request, holder, token, result)
   local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is LOST or NOT_HELD
   if not lease_token then
     return refusal, ''
+  end
+  local keepers = scripts.keepers_of(object, holder, ARGV[5])
+  if keepers then
+    return HELD, keepers
   end
   stop_running(object, holder) -- ends the lease
   lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done

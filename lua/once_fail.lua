@@ -1,7 +1,8 @@
 -- Records a failed run and lets the next request run.
 -- KEY: object
--- ARGV: request holder token reason
+-- ARGV: request holder token reason scripts?
 -- REPLY: code next_change_ms executor
+-- REPLY: with `held`, `executor` has the scripts that `scripts` must name: see lib/scripts
 -- GUARANTEE: only the holder of the lease to run; a retry gets the first reply and ends no later run.
 --
 -- A *Once* runs a task one time: its *runner* holds its only permit, and is the *executor* after completing.
@@ -13,8 +14,10 @@
 --@import once: lease_to_run, stop_running
 --@import permits: object_for
 --@import retries: recall_reply, remember
+--@import scripts: scripts
 
 -- Ends the run as failed if the caller has the lease, and returns the code of the reply. `recall_reply` finds a retry.
+-- The second result has the scripts that keep the lease.
 local function decide(object, request, holder, token, reason)
   if recall_reply(object, request) then
     return FAILED
@@ -27,6 +30,10 @@ local function decide(object, request, holder, token, reason)
   if not lease_token then
     return refusal
   end
+  local keepers = scripts.keepers_of(object, holder, ARGV[5])
+  if keepers then
+    return HELD, keepers
+  end
   stop_running(object, holder) -- ends the lease
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
@@ -38,10 +45,10 @@ end
 operation('once_fail', FREES, function()
   local request, holder, token, reason = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code = decide(object, request, holder, token, reason)
+  local code, keepers = decide(object, request, holder, token, reason)
   -- Grants the freed permit to the next request, and saves the object.
   finish()
   local next_change = until_moment(next_moment(object))
-  local executor = call('HGET', object.meta, 'executor') or ''
+  local executor = keepers or call('HGET', object.meta, 'executor') or ''
   return {code, next_change, executor}
 end)

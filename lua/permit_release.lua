@@ -2,9 +2,10 @@
 -- With the scope `client`, all acquires of that member's client leave. The history gets the result of the work.
 -- With the scope `retry`, the call is `refused` if it could undo another caller's acquire or renewal.
 -- KEY: object
--- ARGV: request holder token event detail member? scope? result? exit_code?
+-- ARGV: request holder token event detail member? scope? result? exit_code? scripts?
 -- REPLY: code next_change_ms client?
 -- REPLY: if the member's client has left and the lease stays, `client` is one that keeps it, or `adopted`
+-- REPLY: with `held`, nothing is released, and `client` has the scripts that `scripts` must name: see lib/scripts
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
 --
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
@@ -22,6 +23,7 @@
 --@import permits: conclude, object_for, return_lease
 --@import requests: forget_waiter
 --@import retries: recall, recall_reply, remember
+--@import scripts: scripts
 --@import shortcuts: release_shortcut
 
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
@@ -34,7 +36,7 @@ local function record_release(object, token, leaving_member)
     event = 'left'
     detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
   end
-  local result_fields = result and {'result', result, 'code', exit_code or ''}
+  local result_fields = result and result ~= '' and {'result', result, 'code', exit_code or ''}
   record(object, event, holder, token, '', detail, '', nil, result_fields)
 end
 
@@ -142,13 +144,17 @@ local function may_be_relied_on(object, holder, token, member)
 end
 
 -- Releases once for each request id, and returns the code of the reply. The second result is true if this call has
--- ended the lease.
+-- ended the lease. The third has the scripts that keep it.
 local function release(object, request_id, holder, token, member, scope)
   local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return REFUSED
+  end
+  local keepers = scripts.keepers_of(object, holder, ARGV[10])
+  if keepers then
+    return HELD, false, keepers
   end
   local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
   if is_freed then
@@ -171,8 +177,7 @@ operation('permit_release', FREES, function()
     finish() -- opening the object may have ended older grants
     return {COUNTED, -1}
   end
-  local code, has_ended = release(object, request_id, holder, token, member, scope)
-  local remaining_client
+  local code, has_ended, remaining_client = release(object, request_id, holder, token, member, scope)
   if code == RELEASED and member and not has_ended then
     remaining_client = kept_by(object, holder, token, member)
   end

@@ -185,7 +185,7 @@ expiry_option = click.option(
     type=DURATION,
     metavar="DURATION",
     help="Let the lease expire after this time unless you renew it. 0: until released. Without it, the lease lasts "
-    "for as long as this pod, or outside pods the calling script.",
+    "for as long as this pod, or outside pods the caller's Unix session, such as its terminal.",
 )
 """`--ttl` of the commands that exit while their lease lasts."""
 keys_option = click.option("--keys", is_flag=True, help="Show the keys of keyed objects, those used last first.")

@@ -15,7 +15,7 @@ from koncli.arguments.parameters import Checked, acquire_options, holder_option,
 from koncli.arguments.targets import read_amount
 from koncli.arguments.usage import Command
 from koncli.output.failures import for_each
-from koncli.output.permits import grant_shown, release_shown
+from koncli.output.permits import grant_shown
 from koncli.output.progress import Waiting
 from koncli.owners.ownership import Ownership
 from koncli.owners.ownership import renew as renew_lease
@@ -76,11 +76,11 @@ def acquire(
     if len(wanted) < len(amounts):
         raise InvalidInput("an object is named twice: name each once, with the whole amount")
     refs = [app.ref(*leased_object(name)) for name in sorted(wanted)]
-    ownership = Ownership(app, holder, options["ttl"])
     limit = app.limit(timeout, wait=wait)
-    with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as holder_arguments:
-        leases = ownership.client().acquire_all(wanted, timeout=limit, **holder_arguments, **options)
-    owners = ownership.keep(leases, app.settings.namespace)
+    with Ownership(app, holder, options["ttl"]) as ownership:
+        with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as holder_arguments:
+            leases = ownership.client().acquire_all(wanted, timeout=limit, **holder_arguments, **options)
+        owners = ownership.keep(leases, app.settings.namespace)
     results = []
     for lease in leases:
         ref = app.ref(*leased_object(lease.ref))
@@ -116,13 +116,7 @@ def release(app: App, objects: tuple[tuple[Kind, str, str], ...], holder: str | 
 
     The others are released in any case. Use --ignore-not-held in a cleanup that may run twice.
     """
-
-    def release_one(ref: ObjectRef) -> Shown:
-        with acting(app, ref, holder) as holder_name:
-            outcome = release_lease(app, ref, holder_name, ignore_not_held=ignore_not_held)
-            return release_shown(ref, holder=holder_name, outcome=outcome, ignore_not_held=ignore_not_held)
-
-    _each(app, objects, release_one)
+    _each(app, objects, lambda ref: release_lease(app, ref, holder, word="released", ignore_not_held=ignore_not_held))
 
 
 def _each(app: App, objects: Sequence[tuple[Kind, str, str]], act: Callable[[ObjectRef], Shown]) -> None:

@@ -279,7 +279,7 @@ class Guardian:
         )
 
     def _count_left_behind(self) -> int:
-        """Return how many of the command's processes still run. A renewer does not count: it ends with its script."""
+        """Return how many of the command's processes still run. A renewer does not count: koncli has left it."""
         if not self.command.has_children:
             return 0
         return sum(not is_renewer(pid) for pid in self.command.below())

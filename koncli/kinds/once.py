@@ -28,7 +28,7 @@ from koncli.output.permits import grant_shown
 from koncli.output.progress import Waiting
 from koncli.owners.ownership import Ownership
 from koncli.owners.renewers import notify_release
-from koncli.verbs.holders import acting, asking
+from koncli.verbs.holders import acting, asking, ending_client
 from koncli.verbs.kind_group import kind_group
 from koncli.verbs.permits import add_create, add_renew
 from konductor_core.errors import AlreadyDone, Denied, KonductorError
@@ -89,11 +89,11 @@ def begin(app: App, /, name: str, *, wait: bool, timeout: str | None, holder: st
     End the run with complete or fail, as the same holder. `run` does all of that.
     """
     ref = app.target(Kind.ONCE, name)
-    ownership = Ownership(app, holder, options["ttl"])
-    handle = (ownership.client() if ownership.is_exclusive else app.client()).once(**app.named(ref))
-    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-        lease = handle.begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
-    owners = ownership.keep([lease], ref.namespace)
+    with Ownership(app, holder, options["ttl"]) as ownership:
+        handle = (ownership.client() if ownership.is_exclusive else app.client()).once(**app.named(ref))
+        with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
+            lease = handle.begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
+        owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, "began", owners.get(lease.ref)))
 
 
@@ -109,8 +109,9 @@ add_renew(once, Kind.ONCE, example="koncli once renew schema-migration --ttl 30m
 def complete(app: App, name: str, result: str, holder: str | None, token: int | None) -> None:
     """Mark it as done: exit 4 if another process has done it or runs it, 6 if the lease to run it has ended."""
     ref = app.target(Kind.ONCE, name)
+    handle = ending_client(app, ref, holder, token).once(**app.named(ref))
     with acting(app, ref, holder) as holder_name:
-        completion: Completed = app.client().once(**app.named(ref)).complete(holder_name, token, result=result)
+        completion: Completed = handle.complete(holder_name, token, result=result)
     notify_release(app, ref.namespace, ref.id, holder_name)
     repeat_remark = "" if completion.counted else " (recorded before)"
     fields: dict[str, object] = {"phase": "Done", "executor": completion.executor, "counted": completion.counted}
@@ -126,8 +127,9 @@ def complete(app: App, name: str, result: str, holder: str | None, token: int | 
 def fail(app: App, name: str, reason: str, holder: str | None, token: int | None) -> None:
     """Mark the run as failed, so that the next waiter runs it."""
     ref = app.target(Kind.ONCE, name)
+    handle = ending_client(app, ref, holder, token).once(**app.named(ref))
     with acting(app, ref, holder) as holder_name:
-        app.client().once(**app.named(ref)).fail(holder_name, token, reason=reason)
+        handle.fail(holder_name, token, reason=reason)
     notify_release(app, ref.namespace, ref.id, holder_name)
     app.report(ref, f"{holder_name} failed to do {ref.id}", {"phase": "Pending", "failedBy": holder_name})
 

@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 
 
 class LeaseOwner(NamedTuple):
-    """The pod or script for whose life a lease lasts."""
+    """The pod or Unix session for whose life a lease lasts."""
 
     name: str
-    """`pod/NAME` or `process/PID`."""
+    """`pod/NAME` or `session/ID`."""
     duration: str
     """For how long the lease lasts, in words."""
 
@@ -31,7 +31,7 @@ def grant_shown(ref: ObjectRef, lease: Lease, verb: str, owner: LeaseOwner | Non
     """Return a grant as a line of text that begins with `verb`, and as the fields of its JSON.
 
     An example: "acquired 2 permits of semaphore/db as worker-7, token 17, expires in 5m". The *token* is the fencing
-    token, a number that rises with each grant. `owner` is the pod or script with which the lease lasts, if any.
+    token, a number that rises with each grant. `owner` is the pod or session with which the lease lasts, if any.
     """
     expiry = f"expires in {to_text(lease.ttl_ms)}" if lease.ttl_ms else "never expires"
     if lease.is_start:
@@ -73,6 +73,7 @@ def release_shown(
         "counted": f"{ref.id} limits starts: {holder} holds nothing, and its starts stay counted",
         "expired": f"the lease of {holder} on {ref.id} had already expired",
         "not-held": f"{holder} does not hold {ref.id}",
+        "kept": f"{ref.id} stays held by {holder}: another script has acquired it, and may still work",
     }
     if outcome == "expired" and not ignore_not_held:
         raise LeaseLost(texts[outcome], hint="others may have held it meanwhile: choose a longer --ttl, or renew")

@@ -1,1 +1,1 @@
-"""Keeps the leases of `koncli mutex lock` and its like for as long as their *owner* lives: a pod, or a script."""
+"""Keeps the leases of `koncli mutex lock` and its like for as long as their *owner* lives: a pod, or a session."""

@@ -1,58 +1,61 @@
-"""Acquires for the pod or script that has called koncli, and lets the leases last for as long as that *owner* lives.
+"""Acquires for the script that has called koncli, and keeps the leases while their *owner* lives: its pod or session.
 
 A *lease* is a granted lock or permit. koncli exits right after the grant, so it cannot renew the lease itself. In a
 pod, it *binds* the lease: the lease stops expiring, and the controller releases it when the pod has ended. Elsewhere it
-leaves a process behind that renews the lease while the calling script runs. With `--ttl`, it does neither.
+leaves a process behind that renews the lease while the calling script's Unix session has a process. With `--ttl`, it
+does neither.
 """
 
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Self
 
 from koncli.output.permits import LeaseOwner
-from koncli.owners import renewers
-from konductor_core.errors import KonductorError
+from koncli.owners.renewers import Renewer
+from konductor_core.errors import Denied, KonductorError
 from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import MADE_UP_HOLDER
-from konductor_core.settings.sharing import ScriptPolicy
+from konductor_core.settings.scripts import Script
 from konductor_core.values import process
 from konductor_core.values.durations import SECOND, to_text
-from konductor_core.values.identity import GROUP, Kind
+from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from koncli.app import App
     from konductor_core.client import Konductor
-    from konductor_core.handles._sync.permits import PermitHandle
     from konductor_core.handles.lease import Lease
     from konductor_core.values.identity import ObjectRef
 
 
 class Ownership:
-    """One command that acquires. `holder` and `ttl` are its options."""
+    """One command that acquires, as a context manager. `holder` and `ttl` are its options."""
 
     def __init__(self, app: App, holder: str | None, ttl: str | None) -> None:
         self._app = app
         self._holder = holder or app.settings.holder
         self._has_ttl = ttl is not None
-        self._script = callers.script(app.env)
-        """The name of the process that has called koncli. Empty if koncli is a container's own command."""
+        self._pod = process.owner(app.env)
+        calling_process = callers.script(app.env)
+        self._script = Script.of(calling_process) if calling_process else None
+        """The process that has called koncli. None if koncli is a container's own command."""
         self.is_exclusive = bool(self._script) and holder is None and app.settings.holder_is_default
         """True if the holder's other scripts must not share the leases: nobody has chosen a name to share them."""
+        self._renewer: Renewer | None = None
 
-    def client(self, namespace: str | None = None, shown: str = "konductor") -> Konductor:
-        """Return a client whose leases another koncli process can release. The arguments are those of `App.client`."""
-        client = self._app.client(namespace, shown)
-        if self.is_exclusive:
-            return client.as_pod(sharing=ScriptPolicy(self._script, process.container_start()))
-        return client.as_pod()
+    def __enter__(self) -> Self:
+        if self._script and not self._has_ttl and not self._pod.uid:
+            self._renewer = Renewer(self._app, self._app.client().settings, self._script)
+        return self
 
-    def handle(self, ref: ObjectRef) -> PermitHandle:
-        """Return the handle of an object that grants permits, on `client`."""
-        kind = Kind(ref.kind)
-        client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}")
-        return cast("PermitHandle", getattr(client, kind.key)(**self._app.named(ref)))
+    def __exit__(self, *_error: object) -> None:
+        if self._renewer:
+            self._renewer.close()
+
+    def client(self, namespace: str | None = None) -> Konductor:
+        """Return a client whose leases another koncli process can release."""
+        return self._app.client(namespace).as_pod(sharing=self._script if self.is_exclusive else None)
 
     def keep(self, leases: Sequence[Lease], namespace: str) -> dict[str, LeaseOwner]:
         """Let new leases last while their owner lives. Return the owner of each that has one, by the lease's `ref`."""
@@ -66,8 +69,10 @@ class Ownership:
             raise
 
     def _keep(self, leases: Sequence[Lease], namespace: str) -> dict[str, LeaseOwner]:
+        if self._script and self.is_exclusive and callers.has_ended(self._script.process):
+            raise Denied("the script that has called koncli has ended, so nobody would use or release the lock")
         client = self._app.client(namespace)
-        pod = process.owner(self._app.env)
+        pod = self._pod
         # After a restart of the container, `koncli exec` makes up another name, and would wait for a bound lease.
         is_holder_of_exec = self._holder == self._app.env.get(MADE_UP_HOLDER)
         if pod.uid and not is_holder_of_exec:
@@ -77,11 +82,13 @@ class Ownership:
                 return {lease.ref: _bind(client, lease, pod) for lease in leases}
         if not self._script:
             return {}
-        renewers.start(self._app, client.settings, leases, self._script)
-        pid = callers.pid_of(self._script)
+        # In a pod, only Redis could tell that a renewer is needed. On Linux, it is safe to start it this late.
+        self._renewer = self._renewer or Renewer(self._app, client.settings, self._script)
+        self._renewer.keep(leases)
+        session = self._script.session
         return {
             lease.ref: LeaseOwner(
-                f"process/{pid}", f"expires in {to_text(lease.ttl_ms)}, renewed while process {pid} runs"
+                f"session/{session}", f"expires in {to_text(lease.ttl_ms)}, renewed while session {session} runs"
             )
             for lease in leases
         }

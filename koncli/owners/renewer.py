@@ -1,48 +1,41 @@
-"""The process that renews the leases (granted locks) of a script, until the script or the leases have ended.
+"""The process that renews the leases (granted locks) of a script, until the script's session or the leases have ended.
 
-`renewers.py` starts it. It connects anew for each renewal, so that it keeps no connection or port-forward open, and it
-imports redis-py only then, because most leases are released before their first renewal.
+`renewers.py` starts it. It connects anew for each renewal, so that it keeps no connection or port-forward open.
 """
 
+import fcntl
 import os
 import time
 from contextlib import closing, suppress
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.settings.callers import has_ended
+from koncli.app import App
+from konductor_core.errors import KonductorError, LeaseLost
+from konductor_core.flows.acquisition import leases, permits
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.clock import boottime
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from konductor_core.settings.sessions import Session
 
 POLL_S: Final = 0.5
-"""Seconds between two checks of the script and of the leases' files."""
+"""Seconds between two checks of the session and of the leases' files."""
 LONGEST_RETRY_PAUSE_S: Final = 5.0
-SHORT_LEASE_S: Final = 10.0
-"""A shorter lease is renewed at once, because on a busy machine the imports of the first renewal take seconds."""
 
 
-class _Renewal:
-    """The renewal of one lease.
+class Renewal:
+    """The renewal of one lease. `target` has the kind, the name and the key of its object.
 
-    `target` has the kind, the name and the key of its object. `lock` is the descriptor of the locked file at `path`, or
-    None without a file.
+    It locks the file at `path`, and raises `BlockingIOError` if another renewer has done so.
     """
 
     def __init__(
-        self,
-        *,
-        target: list[str],
-        holder: str,
-        token: int,
-        member: str,
-        ttl_ms: int,
-        left_s: float,
-        path: str,
-        lock: int | None,
+        self, *, target: list[str], holder: str, token: int, member: str, ttl_ms: int, left_s: float, path: str
     ) -> None:
         self._target, self._holder, self._token, self._member = target, holder, token, member
-        self._path, self._lock = path, lock
+        self._path, self._lock = path, _lock_file(path)
         self._note_end(boottime() + left_s, ttl_ms)
-        if left_s < SHORT_LEASE_S:
-            self.due = boottime()
 
     def _note_end(self, deadline: float, ttl_ms: int) -> None:
         self._deadline = deadline
@@ -59,12 +52,6 @@ class _Renewal:
 
     def renew(self, flags: dict[str, str | None]) -> bool:
         """Renew the lease once, and return whether it needs further renewals. `flags` are koncli's options."""
-        from koncli.app import App
-        from konductor_core.errors import KonductorError, LeaseLost
-        from konductor_core.flows.acquisition import leases, permits
-        from konductor_core.storage.keys import ObjectKeys
-        from konductor_core.values.identity import Kind
-
         kind, name, key = self._target
         with closing(App()) as app:
             vars(app.flags).update(flags)
@@ -77,7 +64,9 @@ class _Renewal:
                 renewed = client.driver.run(flow)
             except LeaseLost:
                 return False
-            except KonductorError:  # Redis is away, or has lost the object, which the controller may restore
+            except KonductorError, ImportError, OSError:
+                # Redis is away, or has lost the object, which the controller may restore. To describe or repair that,
+                # koncli may need one of its files, which may be gone.
                 self.due = boottime() + min(self._ttl_s / 10, LONGEST_RETRY_PAUSE_S)
                 return boottime() < self._deadline
         self._note_end(renewed.deadline, renewed.ttl_ms)
@@ -90,11 +79,32 @@ class _Renewal:
                 os.unlink(self._path)  # noqa: PTH108 - pathlib is slow to import
 
 
-def renew_while_running(script: str, flags: dict[str, str | None], rows: list[dict[str, Any]]) -> None:
-    """Renew leases while the process with the name `script` runs. Each row has the arguments of a `_Renewal`."""
-    renewals = [_Renewal(**row) for row in rows]
+def _lock_file(path: str) -> int | None:
+    """Create a file, lock it and return its descriptor. Raises `BlockingIOError` if another process has locked it.
+
+    Return None if the file cannot be created, as in a read-only container. The lease needs a renewer all the same.
+    """
     try:
-        while renewals and not has_ended(script):
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+    except OSError:
+        return None
+    fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    return descriptor
+
+
+def take_on(rows: list[dict[str, Any]]) -> list[Renewal]:
+    """Return the renewals of those leases that have no renewer yet. Each row has the arguments of a `Renewal`."""
+    renewals = []
+    for row in rows:
+        with suppress(BlockingIOError):
+            renewals.append(Renewal(**row))
+    return renewals
+
+
+def renew_while_running(session: Session, flags: dict[str, str | None], renewals: list[Renewal]) -> None:
+    """Renew leases while a session has a process. `flags` are koncli's options."""
+    try:
+        while renewals and not session.has_ended():
             for renewal in list(renewals):
                 if renewal.is_due() and not renewal.renew(flags):
                     renewals.remove(renewal)

@@ -7,13 +7,16 @@ so the error of a refused command names the present holders.
 `settings.holder_is_shared` is true in that case: the settings have only the host's name, which all its processes share.
 """
 
+import os
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from koncli.output.ended_scripts import describe_ended_scripts
 from koncli.output.formats import message
-from konductor_core.errors import LeaseLost, NotFound, NotHolder, Unavailable, WaitTimeout, WouldBlock
-from konductor_core.settings.callers import has_ended, this
+from konductor_core.errors import Denied, LeaseLost, NotFound, NotHolder, Unavailable, WaitTimeout, WouldBlock
+from konductor_core.settings.callers import has_ended, lineage, this
 from konductor_core.settings.exec_holders import ExecHolders
+from konductor_core.settings.scripts import Script, scripts_of
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
 
@@ -22,6 +25,7 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from koncli.output.progress import Step, Waiting
+    from konductor_core.client import Konductor
     from konductor_core.handles._sync.permits import AcquireOptions
     from konductor_core.models import Holder
     from konductor_core.values.identity import ObjectRef
@@ -35,19 +39,20 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
     """Yield the arguments `holder`, `renew` and `on_progress` for a call that acquires the objects.
 
     If the default holder is a process, print the present holders once, when the call begins to wait. If the call is
-    refused or times out, put them into the error's hint.
+    refused or times out, put them into the error's hint. Where a holder's script has ended, say how to release instead.
     """
     holder = holder or _holder_of_exec(app, refs)
     holder_is_process = holder is None and app.settings.holder_is_shared
     program = "koncli once run" if refs[0].kind is Kind.ONCE else "koncli exec"
-    printed = ""  # the description of the holders, once it has been printed
+    has_printed = False
 
     def tell(step: Step) -> None:
-        nonlocal printed
-        if not printed:
-            printed = _describe_present_holders(app, refs)
-            if printed:
-                message(f"{printed}: {program} holds for one command, --holder names one holder for several processes")
+        nonlocal has_printed
+        if not has_printed:
+            present_holders, ended_scripts = _describe_present_holders(app, refs)
+            if has_printed := bool(present_holders):
+                advice = f"{program} holds for one command, --holder names one holder for several processes"
+                message(ended_scripts or f"{present_holders}: {advice}")
         progress(step)
 
     try:
@@ -58,10 +63,15 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
             wait_hint = "wait with --wait or --timeout"
             error.hint = f"{error.retry_hint}, or {wait_hint}" if error.retry_hint else wait_hint
             remedies.append(error.hint)
-        present_holders = _describe_present_holders(app, refs) if holder_is_process else ""
+        present_holders, ended_scripts = _describe_present_holders(app, refs) if holder_is_process else ("", "")
         if present_holders:
             remedies += [f"hold for one command with {program}", "or name one holder with --holder"]
-            error.hint = f"{present_holders}: {', '.join(remedies)}"
+            error.hint = ended_scripts or f"{present_holders}: {', '.join(remedies)}"
+        raise
+    except Denied as error:
+        if type(error) is Denied:  # as for the second script of a pod
+            _, ended_scripts = _describe_present_holders(app, refs)
+            error.hint = "; ".join(filter(None, [error.hint, ended_scripts]))
         raise
 
 
@@ -70,8 +80,6 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
     """Yield the holder whose lease of an object a command renews or ends: `holder` if given, else the default one.
 
     Outside pods, if the calling process has no lease, the command acts for an ended process of this host that has one.
-    A shell that replaced itself by koncli, as `sh -c 'koncli …; koncli …'` does for its last command, counts as the
-    calling process, too.
     """
     holder = holder or _holder_of_exec(app, [ref])
     if holder is not None or not app.settings.holder_is_shared:
@@ -79,7 +87,7 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
         return
     leases = _read_holders(app, ref)
     holders = [lease.holder for lease in leases]
-    chosen = _choose_holder(app, holders)
+    chosen = _choose_holder(app, ref, leases)
     try:
         yield chosen
     except (NotHolder, LeaseLost) as error:
@@ -88,16 +96,45 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
         raise
 
 
-def _choose_holder(app: App, holders: Sequence[str]) -> str:
-    """Return the one of an object's present `holders` for which this process acts, else the default holder."""
-    # The candidates, best first. A shell that has replaced itself by koncli is now this very process.
-    candidates: list[str] = []
-    for process in (this(), _process_of(app.holder)):
-        candidates += [name for name in holders if _process_of(name) == process]
+def ending_client(app: App, ref: ObjectRef, holder: str | None, token: int | None) -> Konductor:
+    """Return the client that ends a lease. Without a named holder or a token, it spares other scripts that work."""
+    client = app.client(ref.namespace)
+    is_named = holder is not None or token is not None or not app.settings.holder_is_default
+    return client if is_named else client.as_pod(sharing=Script.calling(app.env))
+
+
+def _choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder]) -> str:
+    """Return the holder of the one of an object's `leases` for which this process acts, else the default holder."""
+    holders = [lease.holder for lease in leases]
+    # A shell that has replaced itself by koncli, as `sh -c 'koncli …; koncli …'` does, is now this very process.
+    own = [name for process in (this(), _process_of(app.holder)) for name in holders if _process_of(name) == process]
     # A script within koncli exec may have acquired the object with --holder "$KONDUCTOR_HOLDER".
-    candidates += [name for name in ExecHolders.read(app.env).names if name in holders]
-    candidates += [name for name in holders if _has_ended(name)]
-    return candidates[0] if candidates else app.holder
+    own += [name for name in ExecHolders.read(app.env).names if name in holders]
+    if own:
+        return own[0]
+    of_helpers = _of_nearest_helpers(app, leases)
+    if len({(lease.permits, lease.slots) for lease in of_helpers}) > 1:
+        raise NotHolder(
+            f"several helpers of this script have acquired different permits: {_describe_holders(ref, of_helpers)}",
+            hint="name one with --holder, or hold for one command with koncli exec",
+        )
+    # Those whose sessions have ended too come first: a release for any other is refused.
+    ended = [lease for lease in leases if _has_ended(lease.holder)]
+    ended.sort(key=lambda lease: not all(script.has_ended() for script in scripts_of(lease.users)))
+    return next((lease.holder for lease in (*of_helpers, *ended)), app.holder)
+
+
+def _of_nearest_helpers(app: App, leases: Sequence[Holder]) -> list[Holder]:
+    """Return the leases that ended helpers have acquired for the nearest ancestor in this session that has any."""
+    ancestors = list(lineage(os.getpid()))
+    session = Script.calling(app.env).session
+    by_distance: dict[int, list[Holder]] = {}
+    for lease in leases:
+        for script in scripts_of(lease.users):
+            if script.session == session and has_ended(script.process) and not script.caller_beside(ancestors):
+                distances = [ancestors.index(caller) for caller in script.running_callers() if caller in ancestors]
+                by_distance.setdefault(min(distances, default=len(ancestors)), []).append(lease)
+    return by_distance[min(by_distance)] if by_distance else []
 
 
 def _holder_of_exec(app: App, refs: Sequence[ObjectRef]) -> str | None:
@@ -120,16 +157,18 @@ def _read_holders(app: App, ref: ObjectRef) -> Sequence[Holder]:
     return sorted(status.holders, key=lambda lease: lease.since_ms)
 
 
-def _describe_present_holders(app: App, refs: Sequence[ObjectRef]) -> str:
-    """Read the holders of each object, and return them as text. Return "" if there are none, or Redis is away."""
+def _describe_present_holders(app: App, refs: Sequence[ObjectRef]) -> tuple[str, str]:
+    """Read the holders of each object. Return a text about all of them, and one about those whose scripts have ended.
+
+    Both are empty if there are no holders, or Redis is away.
+    """
+    descriptions, ended_scripts = [], []
     with suppress(Unavailable):
-        descriptions = []
         for ref in refs:
-            leases = _read_holders(app, ref)
-            if leases:
+            if leases := _read_holders(app, ref):
                 descriptions.append(_describe_holders(ref, leases))
-        return "; ".join(descriptions)
-    return ""
+                ended_scripts += describe_ended_scripts(ref, leases, app.flags)
+    return "; ".join(descriptions), "; ".join(ended_scripts[:MAX_HOLDERS_SHOWN])
 
 
 def _describe_holders(ref: ObjectRef, leases: Sequence[Holder]) -> str:

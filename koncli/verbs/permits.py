@@ -32,7 +32,7 @@ from koncli.owners.ownership import Ownership
 from koncli.owners.ownership import renew as renew_lease
 from koncli.owners.renewers import notify_release
 from koncli.verbs.defining import define
-from koncli.verbs.holders import acting, asking
+from koncli.verbs.holders import acting, asking, ending_client
 from koncli.verbs.stopped_holders import announce_stops
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.guests import holder_in, split_guest
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from koncli.arguments.usage import Group
+    from koncli.output.permits import Shown
     from konductor_core.models import Holder
     from konductor_core.values.identity import ObjectRef
 
@@ -78,12 +79,12 @@ def acquire(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Acquire permits, and report that with `word`, such as `locked`. Without `timeout` and `wait`, try once."""
-    ownership = Ownership(app, holder, options["ttl"])
-    handle = ownership.handle(ref)
     limit = app.limit(timeout, wait=wait)
-    with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-        lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
-    owners = ownership.keep([lease], ref.namespace)
+    with Ownership(app, holder, options["ttl"]) as ownership:
+        handle = app.permits(ref, ownership.client(ref.namespace))
+        with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
+            lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
+        owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, word, owners.get(lease.ref)))
 
 
@@ -133,27 +134,33 @@ def add_release(group: Group, kind: Kind, name: str, *, word: str, example: str,
     @click.pass_obj
     def release_(app: App, name: str, holder: str | None, token: int | None, *, ignore_not_held: bool) -> None:
         ref = app.target(kind, name)
-        with acting(app, ref, holder) as holder_name:
-            outcome = release(app, ref, holder_name, token, ignore_not_held=ignore_not_held)
-            shown = release_shown(ref, holder=holder_name, outcome=outcome, word=word, ignore_not_held=ignore_not_held)
-        app.report(ref, *shown)
+        app.report(ref, *release(app, ref, holder, token, word=word, ignore_not_held=ignore_not_held))
 
     release_.help = f"{text}\n\nUse --ignore-not-held in a cleanup that may run twice."
 
 
-def release(app: App, ref: ObjectRef, holder: str, token: int | None = None, *, ignore_not_held: bool = False) -> str:
-    """Release a lease, and return how that went, such as `not-held`.
+def release(
+    app: App, ref: ObjectRef, holder: str | None, token: int | None = None, *, word: str, ignore_not_held: bool
+) -> Shown:
+    """Release a lease, and return the report, which has `word` for a success.
 
-    With `ignore_not_held`, an object that does not exist gives `not-held` in place of `NotFound`.
+    With `ignore_not_held`, it is no error if the object does not exist, or if another script keeps the lease.
     """
-    try:
-        return str(app.permits(ref).release(holder=holder, token=token))
-    except NotFound:
-        if not ignore_not_held:
-            raise
-        return "not-held"
-    finally:
-        notify_release(app, ref.namespace, ref.id, holder)
+    from konductor_core.flows.protocol.script_calls import KeptByScript
+
+    outcome = ""
+    with acting(app, ref, holder) as holder_name:
+        try:
+            handle = app.permits(ref, ending_client(app, ref, holder, token))
+            outcome = str(handle.release(holder=holder_name, token=token))
+        except (NotFound, KeptByScript) as error:
+            outcome = "not-held" if isinstance(error, NotFound) else "kept"
+            if not ignore_not_held:
+                raise
+        finally:
+            if outcome != "kept":
+                notify_release(app, ref.namespace, ref.id, holder_name)
+        return release_shown(ref, holder=holder_name, outcome=outcome, word=word, ignore_not_held=ignore_not_held)
 
 
 def add_force_release(group: Group, kind: Kind, *, example: str) -> None:

@@ -20,7 +20,8 @@ from konductor_core.errors import Denied, InvalidInput, quoted
 from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import ExecHolders
 from konductor_core.settings.redis_url import parse_redis_url
-from konductor_core.settings.sharing import ScriptPolicy, SharingPolicy, acquire_name
+from konductor_core.settings.scripts import Script
+from konductor_core.settings.sharing import SharingPolicy, acquire_name
 from konductor_core.values import process
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
@@ -64,9 +65,9 @@ class Caller(NamedTuple):
     """The identity and the age of the pod's Job, by which a mutex's `onConflict` compares requests."""
     is_hold: bool = False
     """True if the leases outlast the pod, as with `hold-until`."""
-    sharing: SharingPolicy | ScriptPolicy | None = None
-    """How the client treats other clients that have a lease under the same holder. With a `ScriptPolicy`, it acquires
-    for the script that has called koncli."""
+    sharing: SharingPolicy | Script | None = None
+    """How the client treats other clients that have a lease under the same holder. With a `Script`, it acts for the
+    script that has called koncli."""
     role: PodRole = PodRole()
     """With `is_hold`: the pod's part among the pods that keep those leases between them."""
     task: str = ""
@@ -97,9 +98,14 @@ class Caller(NamedTuple):
     def member(self) -> str | None:
         """The member for which a renewal or release acts if it names only the holder. None stands for all members.
 
-        A client acts for all members. A caller without a client acts only for the member that is its pod or host.
+        A client or a script acts for all members. Any other caller acts only for the member that is its pod or host.
         """
-        return None if self.client else member_name(self.owner)
+        return None if self.client or self.script else member_name(self.owner)
+
+    @property
+    def script(self) -> Script | None:
+        """The script for which koncli acts under a default holder."""
+        return self.sharing if isinstance(self.sharing, Script) else None
 
     @property
     def _has_only_host_name(self) -> bool:
@@ -248,7 +254,7 @@ class Caller(NamedTuple):
         is_block_of_task = self.task and for_block
         is_own_member = self.client and (named_holder or is_block_of_task)
         client = acquire_name(self.client, request_id) if is_own_member else ""
-        if isinstance(self.sharing, ScriptPolicy):
+        if isinstance(self.sharing, Script):
             # A leader's loop may repeat `koncli lease acquire`.
             client = self.sharing.client(request_id, may_repeat=all(keys.kind is Kind.LEASE for keys in objects))
 

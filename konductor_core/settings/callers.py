@@ -27,11 +27,16 @@ __all__ = [
     "calling",
     "current_thread_or_task",
     "has_ended",
+    "is_name",
     "is_running",
+    "lineage",
     "name_of",
     "on_behalf_of",
+    "output_of_ps",
     "pid_of",
+    "read_process",
     "script",
+    "start_of",
     "this",
     "thread_or_task",
 ]
@@ -74,7 +79,7 @@ os.register_at_fork(after_in_child=this.cache_clear)
 
 def name_of(pid: int) -> str:
     """Return the name of a running process."""
-    return (_read_process(pid) or _Process(pid, 0, "", 0)).name
+    return (read_process(pid) or _Process(pid, 0, "", 0)).name
 
 
 def current_thread_or_task() -> object:
@@ -111,7 +116,7 @@ def thread_or_task() -> str:
 def calling(env: Mapping[str, str]) -> str:
     """Return the name of the process that has started this program, or the ID of the systemd unit's run that did.
 
-    `koncli acquire` ends at once, so its lock belongs to the script that called it. The subshell of a command
+    `koncli acquire` ends at once, so its holder is the script that called it. The subshell of a command
     substitution counts as its shell. If the caller has ended or is outside this container, return the name of this
     program.
     """
@@ -126,14 +131,32 @@ def script(env: Mapping[str, str]) -> str:
     Return "" if there is none: this program is the own command of a container or a systemd unit, or its caller has
     ended.
     """
-    process = _read_process(os.getppid())
+    process = read_process(os.getppid())
     while process and (process.program in WRAPPERS or _is_substitution(process)):
-        process = _read_process(process.parent)
+        process = read_process(process.parent)
     if process is None or _is_reaper(process):
         return ""
     # `koncli local run` starts each container's command in a session of its own.
     is_local_runner = LOCAL_CONTAINER in env and _is_of_other_session(process)
     return "" if is_local_runner else process.name
+
+
+def lineage(pid: int) -> Iterator[str]:
+    """Yield the names of a running process and of its ancestors."""
+    process = read_process(pid)
+    while process:
+        yield process.name
+        process = read_process(process.parent) if process.parent else None
+
+
+def is_name(text: str) -> bool:
+    """Return whether a text has the form of a process's name."""
+    return _NAME.fullmatch(text) is not None
+
+
+def start_of(name: str) -> int:
+    """Return the start time of the process with a name."""
+    return int(name.split("-")[1])
 
 
 def pid_of(name: str) -> int:
@@ -157,7 +180,7 @@ def has_ended(name: str) -> bool:
         return False
     pid = int(pid_text)
     start = int(start_text)
-    if process := _read_process(pid):
+    if process := read_process(pid):
         return process.start != start
     try:
         os.kill(pid, 0)
@@ -170,7 +193,7 @@ def has_ended(name: str) -> bool:
     return bool(start)
 
 
-def _read_process(pid: int) -> _Process | None:
+def read_process(pid: int) -> _Process | None:
     """Return a running process, or None if it has ended or is not visible."""
     text = read(f"/proc/{pid}/stat")
     if not text:
@@ -186,21 +209,29 @@ def _read_process(pid: int) -> _Process | None:
 
 def _read_process_with_ps(pid: int) -> _Process | None:
     """Return a running process of a system without /proc, such as macOS."""
-    import subprocess
     from calendar import timegm
     from time import strptime
 
-    command = ["ps", "-o", "ppid=,lstart=,comm=", "-p", str(pid)]
     try:
-        result = subprocess.run(  # noqa: S603
-            command, env={**os.environ, "LC_ALL": "C", "TZ": "UTC"}, capture_output=True, check=True
-        )
-        parent, *start, program = result.stdout.decode(errors="replace").split(maxsplit=6)
+        parent, state, *start, program = output_of_ps("-o", "ppid=,stat=,lstart=,comm=", "-p", str(pid)).split(None, 7)
         started = timegm(strptime(" ".join(start), "%a %b %d %H:%M:%S %Y"))
-    except (OSError, subprocess.SubprocessError, ValueError) as error:
+    except ValueError as error:
         reraise_interruption(error)  # do not swallow what a signal handler has raised
         return None
-    return _Process(pid, int(parent), program.strip().rpartition("/")[2], started)
+    return None if state.startswith("Z") else _Process(pid, int(parent), program.strip().rpartition("/")[2], started)
+
+
+def output_of_ps(*arguments: str) -> str:
+    """Return what `ps` prints, or "" if it fails."""
+    import subprocess
+
+    env = {**os.environ, "LC_ALL": "C", "TZ": "UTC"}
+    try:
+        result = subprocess.run(["ps", *arguments], env=env, capture_output=True, check=True)  # noqa: S603, S607
+    except (OSError, subprocess.SubprocessError) as error:
+        reraise_interruption(error)  # do not swallow what a signal handler has raised
+        return ""
+    return result.stdout.decode(errors="replace")
 
 
 def _is_substitution(process: _Process) -> bool:

@@ -10,10 +10,11 @@ import os
 from typing import NamedTuple
 
 from konductor_core.settings import callers
+from konductor_core.settings.scripts import Script
 from konductor_core.values import process
-from konductor_core.values.members import SCRIPT, split_member
+from konductor_core.values.members import split_member
 
-__all__ = ["ScriptPolicy", "SharingPolicy", "acquire_name", "work_in"]
+__all__ = ["SharingPolicy", "acquire_name", "work_in"]
 
 _worker: dict[str, str] = {}
 """Has one entry, "name": the process and the container whose end proves that this process's work has ended."""
@@ -44,11 +45,13 @@ class SharingPolicy(NamedTuple):
         if self.holder_takeover:
             return True
         fields = split_member(client)
+        is_of_this_pod = bool(self.pod_uid) and fields.get("uid") == self.pod_uid
+        if script := Script.parse(fields.get("client", "")):
+            return (is_of_this_pod or not script.container) and (script.has_ended() or _was_of_own_command(script))
         parts = fields.get("client", "").split(".")
         if len(parts) != 3:
             return False  # a pod, a command of koncli, or a member whose stored name shows no process
         _, its_process, its_container = parts
-        is_of_this_pod = bool(self.pod_uid) and fields["uid"] == self.pod_uid
         return callers.has_ended(its_process) or (is_of_this_pod and _has_restarted(its_container))
 
     def warn_kept(self, ref: str, holder: str) -> None:
@@ -64,44 +67,12 @@ class SharingPolicy(NamedTuple):
             )
 
 
-class ScriptPolicy(NamedTuple):
-    """Decides which other scripts of a default holder, such as a pod, give way to a script that acquires with koncli.
-
-    Two scripts never share a lease under a default holder, or both would work under one lock. So a script is refused
-    unless all the others give way.
-    """
-
-    process: str
-    container: str
-    """The script's container and the ID of its start, or empty outside pods."""
-
-    def client(self, request: str, *, may_repeat: bool) -> str:
-        """Return the script's name among the members of a lease: `script-<request>.<process>.<container>`.
-
-        The script's own earlier acquire has another name, and so refuses this one. With `may_repeat`, both have the
-        same name.
-        """
-        suffix = "" if may_repeat else f"-{request[:10]}"
-        return f"{SCRIPT}{suffix}.{self.process}.{self.container}"
-
-    def gives_way(self, client: str) -> bool:
-        """Return whether another client is a script that may have ended: a restarted container must get its lock."""
-        name = split_member(client).get("client", "")
-        return name.startswith(SCRIPT) and not self.describe_rival(client)
-
-    def describe_rival(self, client: str) -> str:
-        """Return who another script is, such as `this script`, if it keeps its lease. Return "" if it gives way."""
-        _, _, whereabouts = split_member(client).get("client", "").partition(".")
-        its_process, _, its_start = whereabouts.partition(".")
-        its_container, own_container = its_start.partition(":")[0], self.container.partition(":")[0]
-        if its_container and own_container and its_container != own_container:
-            return f"a script in the container {its_container}"
-        if its_process == self.process:
-            return "this script"
-        return f"process {callers.pid_of(its_process)}, which still runs" if callers.is_running(its_process) else ""
-
-    def warn_kept(self, ref: str, holder: str) -> None:
-        """Do nothing: a script's share may well end before the lease of its pod."""
+def _was_of_own_command(script: Script) -> bool:
+    """Return whether an ended process has run within the command of this `koncli exec`, whose end ends the work."""
+    guardian, _, _ = _worker.get("name", "").partition(".")
+    if not guardian or guardian == callers.this():
+        return False
+    return callers.has_ended(script.process) and callers.start_of(script.process) >= callers.start_of(guardian)
 
 
 def _has_restarted(start: str) -> bool:

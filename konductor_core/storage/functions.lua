@@ -1,5 +1,5 @@
-#!lua name=konductor_4926f9658a
-local LIBRARY = 'konductor_4926f9658a'
+#!lua name=konductor_33d4e0a344
+local LIBRARY = 'konductor_33d4e0a344'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -6104,6 +6104,59 @@ lib[173] = acquire_shortcut
 lib[174] = release_shortcut
 end
 do
+local membership = lib[118]
+local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
+local scripts = {}
+local function has_line(lines, line)
+  return string.find('\n' .. lines .. '\n', '\n' .. line .. '\n', 1, true) ~= nil
+end
+function scripts.is_script(request)
+  return string.match(request.member, SCRIPT) ~= nil
+end
+local function rivals_at(request, lease)
+  local rivals = {}
+  for _, client in ipairs(membership.clients(lease)) do
+    if client.name ~= request.member and string.match(client.name, SCRIPT) == request.uid then
+      rivals[#rivals + 1] = client.name
+    end
+  end
+  return rivals
+end
+function scripts.rivals_of(request)
+  local rivals, have_all_ended = {}, true
+  for _, item in ipairs(request.items) do
+    for _, rival in ipairs(rivals_at(request, item.lease)) do
+      rivals[#rivals + 1] = rival
+      have_all_ended = have_all_ended and has_line(request.ended or '', rival)
+    end
+  end
+  if have_all_ended then
+    return nil
+  end
+  return table.concat(rivals, '\n')
+end
+function scripts.remove_ended(request, lease)
+  for _, rival in ipairs(rivals_at(request, lease)) do
+    membership.leave(lease, rival)
+  end
+end
+function scripts.keepers_of(object, holder, named)
+  local lease = named and call('ZSCORE', object.leases, holder) and membership.read(object, holder)
+  local keepers, are_all_named = {}, true
+  for _, client in ipairs(lease and membership.clients(lease) or {}) do
+    if string.match(client.name, SCRIPT) then
+      keepers[#keepers + 1] = client.name
+      are_all_named = are_all_named and has_line(named, client.name)
+    end
+  end
+  if are_all_named then
+    return nil
+  end
+  return table.concat(keepers, '\n')
+end
+lib[175] = scripts
+end
+do
 local finish = lib[169]
 local announce, record = lib[28], lib[35]
 local USES = lib[50]
@@ -6113,6 +6166,7 @@ local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
 local conclude, object_for, return_lease = lib[91], lib[102], lib[105]
 local forget_waiter = lib[126]
 local recall, recall_reply, remember = lib[42], lib[43], lib[45]
+local scripts = lib[175]
 local release_shortcut = lib[174]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
@@ -6121,7 +6175,7 @@ local function record_release(object, token, leaving_member)
     event = 'left'
     detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
   end
-  local result_fields = result and {'result', result, 'code', exit_code or ''}
+  local result_fields = result and result ~= '' and {'result', result, 'code', exit_code or ''}
   record(object, event, holder, token, '', detail, '', nil, result_fields)
 end
 local function forget_unconfirmed(object, lease, token)
@@ -6211,6 +6265,10 @@ local function release(object, request_id, holder, token, member, scope)
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return 'refused'
   end
+  local keepers = scripts.keepers_of(object, holder, ARGV[10])
+  if keepers then
+    return 'held', false, keepers
+  end
   local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
   if is_freed then
     return 'released', has_ended
@@ -6230,8 +6288,7 @@ operation('permit_release', FREES, function()
     finish() -- opening the object may have ended older grants
     return {'counted', -1}
   end
-  local code, has_ended = release(object, request_id, holder, token, member, scope)
-  local remaining_client
+  local code, has_ended, remaining_client = release(object, request_id, holder, token, member, scope)
   if code == 'released' and member and not has_ended then
     remaining_client = kept_by(object, holder, token, member)
   end
@@ -6384,10 +6441,10 @@ function binding.bind(lease, member, grace, installation)
   lifecycle.keep_left_leases(object, NOW + BOUND_LEASE_TTL) -- if its custom resource was deleted
   object.span = nil
 end
-lib[175] = binding
+lib[176] = binding
 end
 do
-local binding = lib[175]
+local binding = lib[176]
 local finish = lib[169]
 local moment_after, set_expiry = lib[111], lib[113]
 local membership = lib[118]
@@ -6441,7 +6498,7 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local binding = lib[175]
+local binding = lib[176]
 local finish = lib[169]
 local membership = lib[118]
 local check_count, lifecycle, object_named = lib[90], lib[100], lib[103]
@@ -6908,43 +6965,6 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local membership = lib[118]
-local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
-local scripts = {}
-function scripts.is_script(request)
-  return string.match(request.member, SCRIPT) ~= nil
-end
-local function rivals_at(request, lease)
-  local rivals = {}
-  for _, client in ipairs(membership.clients(lease)) do
-    if client.name ~= request.member and string.match(client.name, SCRIPT) == request.uid then
-      rivals[#rivals + 1] = client.name
-    end
-  end
-  return rivals
-end
-function scripts.rivals_of(request)
-  local ended = '\n' .. (request.ended or '') .. '\n'
-  local rivals, have_all_ended = {}, true
-  for _, item in ipairs(request.items) do
-    for _, rival in ipairs(rivals_at(request, item.lease)) do
-      rivals[#rivals + 1] = rival
-      have_all_ended = have_all_ended and string.find(ended, '\n' .. rival .. '\n', 1, true)
-    end
-  end
-  if have_all_ended then
-    return nil
-  end
-  return table.concat(rivals, '\n')
-end
-function scripts.remove_ended(request, lease)
-  for _, rival in ipairs(rivals_at(request, lease)) do
-    membership.leave(lease, rival)
-  end
-end
-lib[176] = scripts
-end
-do
 local acquires = lib[117]
 local has_contender = lib[138]
 local is_uninvited, pod_fields = lib[66], lib[67]
@@ -6956,7 +6976,7 @@ local alive_key, is_parked, request_key = lib[4], lib[13], lib[19]
 local newest = lib[123]
 local end_lease, entry_of, fits, is_too_large = lib[93], lib[94], lib[96], lib[99]
 local confirm = lib[124]
-local scripts = lib[176]
+local scripts = lib[175]
 local function first_item(request, test)
   local items = request.items
   for i = 1, #items do -- an acquire runs this loop up to ten times, and `ipairs` would treble its cost
@@ -8682,6 +8702,7 @@ local end_waits = lib[54]
 local lease_to_run, stop_running = lib[187], lib[188]
 local lifecycle, object_for = lib[100], lib[102]
 local recall_reply, remember = lib[43], lib[45]
+local scripts = lib[175]
 local function answer_when_done(object, holder, token)
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
   local is_same_run = executor == holder and (token == '' or token == executor_token)
@@ -8695,6 +8716,10 @@ local function complete(object, request, holder, token, result)
   local lease_token, refusal = lease_to_run(object, holder, token) -- the refusal is 'lost' or 'not-held'
   if not lease_token then
     return refusal, ''
+  end
+  local keepers = scripts.keepers_of(object, holder, ARGV[5])
+  if keepers then
+    return 'held', keepers
   end
   stop_running(object, holder) -- ends the lease
   lifecycle.dismiss_queue(object, 'look') -- those who are queued to run ask again, and find the Once done
@@ -8735,6 +8760,7 @@ local USES = lib[50]
 local lease_to_run, stop_running = lib[187], lib[188]
 local object_for = lib[102]
 local recall_reply, remember = lib[43], lib[45]
+local scripts = lib[175]
 local function decide(object, request, holder, token, reason)
   if recall_reply(object, request) then
     return 'failed'
@@ -8747,6 +8773,10 @@ local function decide(object, request, holder, token, reason)
   if not lease_token then
     return refusal
   end
+  local keepers = scripts.keepers_of(object, holder, ARGV[5])
+  if keepers then
+    return 'held', keepers
+  end
   stop_running(object, holder) -- ends the lease
   call('HINCRBY', object.meta, 'failures', 1)
   call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
@@ -8757,10 +8787,10 @@ end
 operation('once_fail', FREES, function()
   local request, holder, token, reason = unpack(ARGV, 1, 4)
   local object = object_for(USES)
-  local code = decide(object, request, holder, token, reason)
+  local code, keepers = decide(object, request, holder, token, reason)
   finish()
   local next_change = until_moment(next_moment(object))
-  local executor = call('HGET', object.meta, 'executor') or ''
+  local executor = keepers or call('HGET', object.meta, 'executor') or ''
   return {code, next_change, executor}
 end)
 end

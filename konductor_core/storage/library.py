@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_4926f9658a"
+NAME: Final = "konductor_33d4e0a344"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

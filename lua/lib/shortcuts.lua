@@ -216,6 +216,7 @@ local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
   local lacks_arguments = not detail
   -- Only the general path records the `result` of the work, and checks that a `retry` undoes no other caller's acquire.
+  -- The call of a script has an empty result.
   if not prefix or lacks_arguments or result or scope == 'retry' then
     return nil
   end

@@ -132,7 +132,7 @@ class Cli:
         done = forks.run_in_script(commands, self.env, self.cwd, PATIENCE + len(lines))
         return [Result(code, output, "") for code, output in done]
 
-    def shell(self, script: str) -> Result:
+    def shell(self, script: str, *, new_session: bool = False) -> Result:
         """Run a line of shell with koncli on the PATH."""
         needs.programs_of(script)
         done = subprocess.run(
@@ -144,6 +144,7 @@ class Cli:
             timeout=PATIENCE,
             check=False,
             text=True,
+            start_new_session=new_session,
         )
         return Result(done.returncode, done.stdout, done.stderr)
 
@@ -155,16 +156,15 @@ class Cli:
 
     def renewers(self) -> list[int]:
         """Return the IDs of the renewers that this test's koncli has left behind."""
-        own_home = f"HOME={self.env.get('HOME')}".encode()
         pids = []
         for folder in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                if is_renewer(int(folder.name)) and own_home in (folder / "environ").read_bytes().split(b"\0"):
+                if is_renewer(int(folder.name)) and (folder / "cwd").readlink().is_relative_to(self.cwd.resolve()):
                     pids.append(int(folder.name))
         return pids
 
     def close(self) -> None:
-        """End what still runs, also the renewers that would follow this long-lived process."""
+        """End what still runs, also the renewers that would follow this long-lived session."""
         for pid in self.renewers():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

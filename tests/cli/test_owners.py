@@ -1,28 +1,31 @@
-"""With no option set, a lock lasts as long as the program, script or pod that has taken it."""
+"""With no option set, a lock lasts as long as the program, session or pod that has taken it."""
 
 import asyncio
 import os
+import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import time
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
 
 import pytest
 
+import koncli
+import konductor_core
 from konductor_core import WouldBlock
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
+from tests.cli.scripts import TTL, VERBS, WORK, holders, pod_variables, script, stays_held, working
 from tests.controller.emulation import pods
 from tests.controller.stage import Stage, eventually
 from tests.support.servers import PATIENCE, until
 
 pytestmark = pytest.mark.extended
 
-TTL = 4
-"""Seconds. A renewer must start within that time, and on a busy machine that takes up to two."""
-WORK = "echo working; read line"
 THREADS = """
 from konductor_core import Konductor
 k = Konductor()
@@ -48,79 +51,6 @@ PROGRAMS = {
     "asyncio, block": [sys.executable, "-c", ASYNCIO.format('async with k.mutex("m").lock():')],
     "asyncio, call": [sys.executable, "-c", ASYNCIO.format('if await k.mutex("m").lock():')],
 }
-VERBS = {
-    "mutex/m": ("mutex lock m", "mutex unlock m"),
-    "semaphore/s": ("semaphore acquire s", "semaphore release s"),
-    "rwmutex/r": ("rwmutex rlock r", "rwmutex unlock r"),
-    "once/o": ("once begin o", "once fail o"),
-    "mutex/keyed/a": ("acquire mutex/keyed/a", "release mutex/keyed/a"),
-    "lease/l": ("lease acquire l", "lease release l"),
-}
-
-
-@pytest.fixture
-def host(cli):
-    """Return koncli as on a host outside Kubernetes."""
-    del cli.env["KONDUCTOR_HOLDER"]
-    cli.env |= {"HOSTNAME": "laptop", "TMPDIR": str(cli.cwd)}
-    define_all(cli, "1h")
-    return cli
-
-
-@pytest.fixture
-def short_ttl(host):
-    """Give the objects a TTL that passes during the test. Other tests must not depend on how fast koncli starts."""
-    define_all(host, TTL)
-
-
-def define_all(cli, ttl):
-    cli.k.semaphore("s").define(2, ttl=ttl)
-    cli.k.mutex("keyed").define(ttl=ttl, keyed=True)
-    for kind, name in (("mutex", "m"), ("lease", "l"), ("rwmutex", "r"), ("once", "o")):
-        getattr(cli.k, kind)(name).define(ttl=ttl)
-
-
-@pytest.fixture
-def pod(host, valkey_server):
-    """Return koncli as in the container `app` of a pod whose controller has marked Redis and the namespace."""
-    host.env |= pod_variables("uid-1", "ours")
-    with valkey_server.client() as admin:
-        admin.mset({keys.INSTALLATION: "ours", keys.marker("etl"): "1"})
-    return host
-
-
-def pod_variables(uid, installation):
-    names = {"POD_NAME": "web-0", "POD_UID": uid, "INSTALLATION": installation, "LOCAL_CONTAINER": "app:1"}
-    return {f"KONDUCTOR_{name}": value for name, value in names.items()}
-
-
-@contextmanager
-def working(cli, command, **env):
-    """Yield a process once it has printed `working`."""
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen(command, env=cli.env | env, cwd=cli.cwd, **pipes) as process:
-        try:
-            assert process.stdout.readline() == "working\n"
-            yield process
-        finally:
-            process.kill()
-
-
-def script(cli, text, **env):
-    return working(cli, ["bash", "-ec", f"{{ {text}; }} >/dev/null; {WORK}"], **env)
-
-
-def holders(cli, ref="mutex/m"):
-    kind, name, *key = ref.split("/")
-    return getattr(cli.k, kind)(name, key=key[0] if key else None).status().holders
-
-
-def stays_held(cli, *refs, seconds=3 * TTL):
-    tokens = [[lease.token for lease in holders(cli, ref)] for ref in refs]
-    assert all(tokens)
-    end = time.monotonic() + seconds
-    until(lambda: time.monotonic() > end, "the time has passed", interval=0.1)
-    assert [[lease.token for lease in holders(cli, ref)] for ref in refs] == tokens
 
 
 @asynccontextmanager
@@ -174,11 +104,12 @@ def test_with_a_ttl_the_lease_expires_under_a_running_script(place, request):
         until(lambda: not holders(cli), "it has expired")
 
 
-def test_the_answer_names_the_script(host):
-    done = host.shell("echo $$; koncli mutex lock m; koncli lease acquire l -o json | jq -r .owner; true")
-    pid, text, owner = done.out.splitlines()
-    assert text.endswith(f"expires in 1h, renewed while process {pid} runs")
-    assert owner == f"process/{pid}"
+def test_the_answer_names_the_session(host):
+    text, owner = host.shell(
+        "koncli mutex lock m; koncli lease acquire l -o json | jq -r .owner; true"
+    ).out.splitlines()
+    assert text.endswith(f"expires in 1h, renewed while session {os.getsid(0)} runs")
+    assert owner == f"session/{os.getsid(0)}"
 
 
 def test_the_answer_names_the_pod(pod):
@@ -280,6 +211,36 @@ def test_the_renewer_needs_no_file_and_has_none_of_the_callers_pipes(host):
         stays_held(host, "mutex/m", seconds=1.5 * TTL)
 
 
+@pytest.mark.usefixtures("short_ttl")
+def test_the_renewer_needs_none_of_konclis_files(host):
+    copy = host.cwd / "installed"
+    for package in (koncli, konductor_core):
+        shutil.copytree(package.__path__[0], copy / package.__name__)
+    # The installed packages are out of reach, or an import would still find its file there.
+    program = "import sys, koncli.main; assert 'installed' in koncli.__file__; sys.exit(koncli.main.main())"
+    libraries = f"{copy}:{sysconfig.get_path('purelib')}"
+    with script(host, f'{sys.executable} -S -c "{program}" mutex lock m; rm -r {copy}', PYTHONPATH=libraries):
+        stays_held(host, "mutex/m", seconds=1.5 * TTL)
+
+
+def test_the_renewer_shows_none_of_konclis_arguments(host):
+    with script(host, "koncli mutex lock m --holder secret"):
+        (renewer,) = host.renewers()
+        assert Path(f"/proc/{renewer}/cmdline").read_bytes().strip(b"\0") == b"koncli-renewer"
+
+
+def test_a_lock_whose_renewer_has_died_is_given_back_and_a_refused_one_leaves_no_renewer(host):
+    first = host.k.mutex("m").lock()
+    assert (host("mutex", "lock", "m", "--timeout", "0").code, host.renewers()) == (4, [])
+    locking = host.start("mutex", "lock", "m")
+    locking.said("position 1")
+    until(host.renewers, "the renewer waits for the lease")
+    os.kill(host.renewers()[0], signal.SIGKILL)
+    first.release()
+    done = locking.end()
+    assert (done.code, "the process that was to renew the lock has died" in done.err, holders(host)) == (5, True, ())
+
+
 def test_the_renewer_outlasts_a_restart_of_redis(fresh_server, host):
     server = fresh_server(options={"appendonly": "yes", "appendfsync": "always"})
     other = ("--redis-url", server.url)
@@ -331,7 +292,7 @@ def test_koncli_as_a_containers_own_command_is_not_refused_and_refuses_nobody(po
     with script(pod, "koncli mutex lock m"):
         assert own_command("other:1") == 0
         assert pod.shell("koncli mutex lock m || exit").code == 4
-        pod.ok("mutex", "unlock", "m")
+        pod.ok("mutex", "unlock", "m", KONDUCTOR_LOCAL_CONTAINER="other:1")
         assert holders(pod) == ()
 
 
@@ -360,10 +321,23 @@ def test_three_scripts_of_one_pod_that_queue_together_never_overlap(pod):
 def test_the_holder_that_exec_makes_up_counts_as_a_default_one(place, request):
     cli = request.getfixturevalue(place)
     inner = "koncli mutex lock m; koncli mutex lock m; echo $?; koncli semaphore acquire s; true"
-    done = cli.shell(f"koncli exec --mutex m -- bash -c '{inner}'")
+    done = cli.shell(f"koncli exec --mutex m -- bash -c '{inner}'", new_session=True)
     assert (done.code, done.out.splitlines()[1], "left behind" in done.err) == (0, "4", False), done
     assert holders(cli) == ()
     until(lambda: not holders(cli, "semaphore/s"), "the lease has expired, which no restarted container could unlock")
+
+
+def test_exec_ends_its_lease_also_if_a_script_within_it_has_shared_that(host):
+    assert host.shell("koncli exec --mutex m -- bash -c 'koncli mutex lock m; true'").code == 0
+    assert holders(host) == ()
+
+
+@pytest.mark.parametrize("sharer", ["library", "exec"])
+def test_a_client_that_shares_the_lease_of_a_helper_leaves_it_to_the_helpers_session(sharer, pod):
+    code = "from konductor_core import Konductor; Konductor().mutex('m').lock(holder='web-0').release()"
+    with script(pod, "bash -c 'koncli mutex lock m; true'"):
+        line = f'{sys.executable} -c "{code}"' if sharer == "library" else "koncli exec --mutex m --holder web-0 true"
+        assert (pod.shell(line).code, len(holders(pod))) == (0, 1)
 
 
 def test_scripts_with_a_named_holder_share_the_lease(pod):

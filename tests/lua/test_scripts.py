@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from konductor_core.flows.acquisition import binding
+from konductor_core.flows.acquisition import binding, permits
 from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.process import Owner
@@ -38,6 +38,13 @@ class Script:
             self.spec.succeed(clients)
         return words[0]
 
+    def release(self, named):
+        """Make one call to release for the scripts in `named`. Return its code, and the scripts that it names."""
+        call = permits.release_call(self.bench.keys(), "web-0")
+        call.args += ("", "", "", "", named)
+        code, _, *keepers = self.bench.run(call)
+        return code, *keepers
+
     def bind(self):
         return self.bench.k.driver.run(binding.bind(self.spec.objects, "web-0", POD, 1, member=self.spec.member))
 
@@ -51,6 +58,16 @@ def test_a_script_that_has_judged_its_predecessor_is_refused_if_a_third_came_bet
     assert [second.call(), third.call(), third.call()] == [Code.HELD, Code.HELD, Code.GRANTED]
     assert second.call() == "refused"
     assert third.call() == Code.GRANTED  # as after a lost reply
+
+
+def test_a_release_that_has_judged_one_script_spares_another_that_came_between(bench):
+    semaphore = bench.semaphore(1)
+    first, second, trap = (Script(bench, number, set()) for number in range(3))
+    assert first.call() == Code.GRANTED
+    assert trap.release("") == (Code.HELD, first.spec.member)
+    assert [second.call(), second.call()] == [Code.HELD, Code.GRANTED]
+    assert trap.release(first.spec.member) == (Code.HELD, second.spec.member)
+    assert (trap.release(second.spec.member), semaphore.status().in_use) == ((Code.RELEASED,), 0)
 
 
 def test_the_ended_scripts_of_a_shared_lease_do_not_pile_up(bench):

@@ -31,6 +31,7 @@ from konductor_core.flows.acquisition.refusals import evicted, exceeded, refusal
 from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 from konductor_core.flows.protocol.named_fields import to_record
 from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.script_calls import call_for_script
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
@@ -59,6 +60,7 @@ from konductor_core.values.members import MEMBERS_LIMIT, Sharing
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
+    from konductor_core.settings.scripts import Script
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.results import Result
 
@@ -615,9 +617,22 @@ def release(
     *,
     detail: str = "",
     member: str | None = None,
+    script: Script | None = None,
 ) -> Flow[Released]:
-    """Release the holder's lease, and return the state in which it was. Raises `NotFound`, `Unavailable`."""
-    answer = yield release_call(keys, holder, token, event, detail=detail, member=member)
+    """Release the holder's lease, and return the state in which it was.
+
+    A `script` releases for all members, but within `koncli exec` only for the script that shares the lease, if any.
+    Raises `NotFound`, `Unavailable`, `KeptByScript`.
+    """
+
+    def call(scripts: str | None = None) -> Call:
+        made = release_call(keys, holder, token, event, detail=detail, member=member)
+        if script and scripts is not None:
+            leaving = scripts.partition("\n")[0] if script.is_within_exec else ""
+            made.args += (leaving, "", "", "", scripts)  # with no scope, result or exit code
+        return made
+
+    answer = yield from call_for_script(script, call, keys.id, holder)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
     return released(answer)

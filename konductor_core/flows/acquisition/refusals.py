@@ -19,7 +19,7 @@ from konductor_core.errors import (
     WouldBlock,
 )
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.settings.sharing import ScriptPolicy
+from konductor_core.settings.scripts import Script
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.guests import guest_of, not_shared
@@ -178,7 +178,7 @@ def _cannot_join(request: AcquireRequest, reply: AcquireReply) -> KonductorError
 
 def refuse_second_script(request: AcquireRequest, clients: str) -> None:
     """Raise `Denied` for the request of a script if one of its holder's other scripts, one on each line, may work."""
-    if not isinstance(request.sharing, ScriptPolicy):
+    if not isinstance(request.sharing, Script):
         return
     target = request.objects[0]
     program = "koncli once run" if target.kind is Kind.ONCE else "koncli exec"

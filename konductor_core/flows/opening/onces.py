@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 from konductor_core.errors import AlreadyDone, LeaseLost, NotHolder
 from konductor_core.flows.opening.latches import LatchWait, check_replicas
 from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.script_calls import call_for_script
 from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -17,6 +18,7 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from konductor_core.errors import KonductorError
     from konductor_core.flows.opening.latches import LatchState
+    from konductor_core.settings.scripts import Script
     from konductor_core.storage.keys import ObjectKeys
 __all__ = ["Completed", "Done", "complete", "fail", "wait"]
 
@@ -66,7 +68,13 @@ class _OnceWait(LatchWait[Done]):
 
 
 def complete(
-    keys: ObjectKeys, holder: str, token: int | None, result: str, *, seconds: float = math.inf
+    keys: ObjectKeys,
+    holder: str,
+    token: int | None,
+    result: str,
+    *,
+    seconds: float = math.inf,
+    script: Script | None = None,
 ) -> Flow[Completed]:
     """Mark a Once as done. That happens once in each epoch; only the same holder may repeat the call.
 
@@ -74,7 +82,9 @@ def complete(
     if Redis does not answer within `seconds`.
     """
     args = (new_request_id(), holder, "" if token is None else token, result)
-    answer = yield Call(COMPLETE, keys.meta, args, REPORTED, seconds)
+    answer = yield from call_for_script(
+        script, lambda *scripts: Call(COMPLETE, keys.meta, args + scripts, REPORTED, seconds), keys.id, holder
+    )
     code, _, executor = answer.reply
     if code not in {Code.COMPLETED, Code.ALREADY}:
         raise _refusal(keys, holder, code, executor)
@@ -82,10 +92,20 @@ def complete(
     return Completed(counted=code == Code.COMPLETED, executor=executor)
 
 
-def fail(keys: ObjectKeys, holder: str, token: int | None, reason: str, *, seconds: float = math.inf) -> Flow[None]:
+def fail(
+    keys: ObjectKeys,
+    holder: str,
+    token: int | None,
+    reason: str,
+    *,
+    seconds: float = math.inf,
+    script: Script | None = None,
+) -> Flow[None]:
     """Mark the run as failed, so that the next runner may begin. Raises the errors of `complete`."""
     args = (new_request_id(), holder, "" if token is None else token, reason)
-    answer = yield Call(FAIL, keys.meta, args, seconds=seconds)
+    answer = yield from call_for_script(
+        script, lambda *scripts: Call(FAIL, keys.meta, args + scripts, seconds=seconds), keys.id, holder
+    )
     code, _, executor = answer.reply
     if code != Code.FAILED:
         raise _refusal(keys, holder, code, executor)

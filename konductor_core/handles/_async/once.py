@@ -152,7 +152,8 @@ class AsyncOnce(AsyncLockHandle):
         if run := self._own_run(holder, token):
             return await run.complete(result)
         text = check_text(result, "result")
-        return await self._run(lambda keys: flows.onces.complete(keys, self.holder_name(holder), token, text))
+        flow = partial(flows.onces.complete, token=token, result=text, script=self._caller.script)
+        return await self._run(lambda keys: flow(keys, self.holder_name(holder)))
 
     @for_calling_task
     async def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
@@ -161,8 +162,9 @@ class AsyncOnce(AsyncLockHandle):
             await run.fail(reason)
             return
         text = check_text(reason, "reason")
+        flow = partial(flows.onces.fail, token=token, reason=text, script=self._caller.script)
         try:
-            await self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
+            await self._run(lambda keys: flow(keys, self.holder_name(holder)))
         except LeaseLost, NotHolder:
             # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
             own_lease = self._own_lease(holder, token)

@@ -373,7 +373,8 @@ class AsyncPermitHandle(AsyncHandle):
                 ended_token = 0  # the call is for a lease that this client does not have
             # Before the call, which may grant the lock to a rival, and after it, for acquires that joined meanwhile.
             covered = shares.end(ended_token, spared=spared)
-            outcome = await self._driver.run(flows.permits.release(keys, name, token, member=self._caller.member))
+            flow = flows.permits.release(keys, name, token, member=self._caller.member, script=self._caller.script)
+            outcome = await self._driver.run(flow)
             shares.end(ended_token, spared=spared)
             shares.forget(covered)
             for lease in covered:

@@ -150,7 +150,8 @@ class Once(LockHandle):
         if run := self._own_run(holder, token):
             return run.complete(result)
         text = check_text(result, "result")
-        return self._run(lambda keys: flows.onces.complete(keys, self.holder_name(holder), token, text))
+        flow = partial(flows.onces.complete, token=token, result=text, script=self._caller.script)
+        return self._run(lambda keys: flow(keys, self.holder_name(holder)))
 
     def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
         """Fail the run of a holder, and let another holder run it. Raises what `complete` raises."""
@@ -158,8 +159,9 @@ class Once(LockHandle):
             run.fail(reason)
             return
         text = check_text(reason, "reason")
+        flow = partial(flows.onces.fail, token=token, reason=text, script=self._caller.script)
         try:
-            self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
+            self._run(lambda keys: flow(keys, self.holder_name(holder)))
         except LeaseLost, NotHolder:
             # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
             own_lease = self._own_lease(holder, token)

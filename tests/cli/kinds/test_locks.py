@@ -34,7 +34,7 @@ def test_a_mutex_is_locked_and_unlocked(locks: Cli) -> None:
     again = locks.ok("mutex", "lock", "m", "-o", "json").json
     assert str(again.pop("token")) in text
     assert again.pop("expiresIn").startswith("29m59")
-    assert again.pop("owner").startswith("process/")
+    assert again.pop("owner").startswith("session/")
     assert again == {"kind": "Mutex", "name": "m", "namespace": "etl", "holder": "host-1", "ttl": "30m"}
     refused = locks("mutex", "lock", "m", "--holder", "b", "--timeout", "0")
     assert (refused.code, refused.error) == (4, "mutex/m would block: it is held, 0 waiting")

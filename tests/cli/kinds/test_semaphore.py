@@ -50,7 +50,7 @@ def test_acquire_prints_the_grant(sem: Cli) -> None:
     grant = sem.ok("semaphore", "acquire", "s", "-o", "json", "--holder", "other").json
     assert isinstance(grant.pop("token"), int)
     assert grant.pop("expiresIn").startswith("29m59")
-    assert grant.pop("owner").startswith("process/")
+    assert grant.pop("owner").startswith("session/")
     assert grant == {
         "kind": "Semaphore",
         "name": "s",

@@ -11,7 +11,9 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-__all__ = ["Remedy", "describe", "for_local_run", "koncli", "kubectl", "reopen_command"]
+    from konductor_core.models import Holder
+
+__all__ = ["Remedy", "describe", "for_local_run", "koncli", "kubectl", "release_command", "reopen_command"]
 
 RemedyType = Literal["logs", "inspect", "repair", "override"]
 
@@ -66,6 +68,12 @@ def koncli(ref: ObjectRef, verb: str, *words: str) -> str:
         if looks_like_option
         else command_line(*start, *words, *namespace_option)
     )
+
+
+def release_command(ref: ObjectRef, lease: Holder) -> str:
+    """Return the command with which a lease's holder ends it. With its token, the command ends no later lease."""
+    verbs: dict[str, str] = {Kind.MUTEX: "unlock", Kind.RWMUTEX: "unlock", Kind.ONCE: "fail"}
+    return koncli(ref, verbs.get(ref.kind, "release"), "--holder", lease.holder, "--token", str(lease.token))
 
 
 def kubectl(namespace: str, *words: str) -> str:

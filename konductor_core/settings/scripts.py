@@ -1,0 +1,187 @@
+"""Decides whether a script may take over or release the lease (a granted lock) of another script.
+
+A *script* is the process that has called koncli. It may be a helper or a subshell that exits at once, so its end proves
+nothing: its work has ended only once its Unix session has. Redis records each script that holds a lease under a default
+holder, such as its pod, as the client `script-<request>.<process>.<container>.<session>.<ancestors>`.
+"""
+
+import os
+import re
+from itertools import islice, takewhile
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+
+from konductor_core.settings import callers
+from konductor_core.settings.exec_holders import MADE_UP_HOLDER
+from konductor_core.settings.sessions import Session, session_of
+from konductor_core.values.members import SCRIPT, split_member
+from konductor_core.values.process import container_start
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+__all__ = ["Script", "ended_script", "scripts_of"]
+
+MAX_ANCESTORS: Final = 8
+_NUMBER: Final = r"[0-9]{1,9}"
+
+
+class _Member(Protocol):
+    """One of those that hold a lease, as a status lists it."""
+
+    @property
+    def client(self) -> str: ...
+
+
+class Script(NamedTuple):
+    """A script. The one that has called this program is also the `Sharing` of koncli's client.
+
+    Two scripts never share a lease under a default holder, or both would work under one lock.
+    """
+
+    process: str
+    """Its name, as `callers` makes it."""
+    container: str
+    """Its container and the ID of that container's start, as `app:3f1c2f9e`. Empty outside pods."""
+    session: int | None
+    """The ID of its session. None in a lease of format 11 or earlier, which lasts as long as the process."""
+    ancestors: tuple[int, ...] = ()
+    """The PIDs of its nearest ancestors in that session, the parent first."""
+    is_within_exec: bool = False
+    """True if the command of a `koncli exec` has started it. Redis does not record that."""
+
+    @classmethod
+    def of(cls, process: str) -> Script:
+        """Return a process of this container or host as a script."""
+        pid = callers.pid_of(process)
+        session = session_of(pid)
+        ancestors = map(callers.pid_of, islice(callers.lineage(pid), 1, 1 + MAX_ANCESTORS))
+        of_session = tuple(takewhile(lambda ancestor: session_of(ancestor) == session, ancestors))
+        return cls(process, container_start(), os.getsid(0) if session is None else session, of_session)
+
+    @classmethod
+    def calling(cls, env: Mapping[str, str]) -> Script:
+        """Return the script that has called this program, or without one this program itself."""
+        return cls.of(callers.script(env) or callers.this())._replace(is_within_exec=MADE_UP_HOLDER in env)
+
+    @classmethod
+    def parse(cls, client: str) -> Script | None:
+        """Return the script with a client's name, or None for any other client."""
+        name, process, container, session, ancestors, *_ = *client.split("."), "", "", "", ""
+        if not name.startswith(SCRIPT) or not callers.is_name(process):
+            return None
+        pids = tuple(map(int, re.findall(_NUMBER, ancestors)[:MAX_ANCESTORS]))
+        return cls(process, container, int(session) if re.fullmatch(_NUMBER, session) else None, pids)
+
+    def client(self, request: str, *, may_repeat: bool) -> str:
+        """Return the script's name as the client of a lease.
+
+        The script's own earlier acquire has another name, and so refuses this one. With `may_repeat`, both have the
+        same name, which lacks the request and the ancestors.
+        """
+        whereabouts = f"{self.process}.{self.container}.{self.session}"
+        if may_repeat:
+            return f"{SCRIPT}.{whereabouts}"
+        return f"{SCRIPT}-{request[:10]}.{whereabouts}.{'-'.join(map(str, self.ancestors))}"
+
+    def running_callers(self) -> list[str]:
+        """Return the names of those of the script and its ancestors that run on this machine, the nearest first."""
+        is_running = callers.is_running(self.process)
+        if not is_running and not callers.has_ended(self.process):
+            return []
+        start = callers.start_of(self.process)  # a process that has started later has only got the same PID
+        ancestors = filter(None, map(callers.read_process, self.ancestors))
+        return [self.process] * is_running + [ancestor.name for ancestor in ancestors if ancestor.start <= start]
+
+    def watch_session(self) -> Session:
+        """Return the session of a script of this machine."""
+        assert self.session is not None  # noqa: S101 - the callers know one
+        return Session(self.session, callers.start_of(self.process))
+
+    def has_ended(self) -> bool:
+        """Return whether the script's session has provably ended, as after a restart of this container."""
+        own_container = container_start()
+        if self.container and self.container != own_container:
+            return _name_of(self.container) == _name_of(own_container)  # the kubelet runs one start at a time
+        if not callers.has_ended(self.process):
+            return False
+        return self.session is None or self.watch_session().has_ended()
+
+    def gives_way(self, client: str) -> bool:
+        """Return whether another member of a lease is a script whose work has ended."""
+        other = _of_member(client)
+        return other is not None and other.has_ended()
+
+    def describe_rival(self, client: str) -> str:
+        """Return who another member is, such as `this script`, if it keeps this one from acquiring. Else return ""."""
+        other = _of_member(client)
+        if other is None:
+            return "an unknown script"
+        if other.has_ended():
+            return ""
+        if other.process == self.process:
+            return "this script"
+        if other.container != self.container:
+            return f"a script in the container {_name_of(other.container)}"
+        return other.describe_work() or "a script of another container, or of an earlier start of this one"
+
+    def describe_keeper(self, client: str) -> str:
+        """Return who another member is if it keeps this script from releasing. Else return "".
+
+        A script may release for its own session, unless the work goes on beside it. It may also release for a session
+        that has ended, and for another container.
+        """
+        other = _of_member(client)
+        if other is None or other.container != self.container or other.has_ended():
+            return ""
+        if other.session not in {self.session, None}:
+            return other.describe_work()
+        beside = other.caller_beside(list(callers.lineage(os.getpid())))
+        if beside in {"", other.process}:
+            return beside and other.describe_work()
+        return f"a helper of process {callers.pid_of(beside)}, which still runs"
+
+    def caller_beside(self, lineage: list[str]) -> str:
+        """Return the nearest of the `running_callers` if it is not in the `lineage` of another process, else "".
+
+        An orphan has lost its ancestors, and may be the script's own work. Only the script itself counts against it.
+        """
+        running = self.running_callers()
+        if not running or running[0] in lineage:
+            return ""
+        is_orphan = set(running).isdisjoint(lineage)
+        return "" if is_orphan and running[0] != self.process else running[0]
+
+    def describe_work(self) -> str:
+        """Describe a script whose session has not ended. Return "" if it is of another machine or container."""
+        pid = callers.pid_of(self.process)
+        if callers.has_ended(self.process):
+            return f"process {pid}, whose session {self.session} still runs"
+        return f"process {pid}, which still runs" if callers.is_running(self.process) else ""
+
+    def warn_kept(self, ref: str, holder: str) -> None:
+        """Do nothing: a script's share may well end before the lease of its pod."""
+
+
+def scripts_of(members: Iterable[_Member]) -> list[Script]:
+    """Return the scripts among the members of a lease."""
+    return [script for member in members if (script := Script.parse(member.client))]
+
+
+def ended_script(members: Iterable[_Member]) -> str:
+    """Return a clause that says that a script among the members of a lease has ended, or "".
+
+    That can be seen only on the machine, and in the container, of that process.
+    """
+    for script in scripts_of(members):
+        if callers.has_ended(script.process):
+            session = "" if script.has_ended() else f", but its session {script.session} still runs"
+            return f"the script that acquired it, process {callers.pid_of(script.process)}, has ended{session}"
+    return ""
+
+
+def _of_member(member: str) -> Script | None:
+    return Script.parse(split_member(member).get("client", ""))
+
+
+def _name_of(container_start: str) -> str:
+    return container_start.partition(":")[0]
