@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.arguments.targets import parse_selector
+from koncli.output.ended_scripts import describe_ended_scripts
 from koncli.output.failures import report_errors
 from koncli.output.key_lists import last_line, tell_cuts
 from koncli.output.views import view_of
@@ -194,7 +195,10 @@ def show_status(app: App, ref: ObjectRef, *, wait_for_update: bool, timeout: str
 def _page(app: App, status: Status) -> str:
     """Return the text of `status` for one object. For a keyed object, add its keys and their urgent failures."""
     driver = app.client(status.namespace, whole=True).driver
-    page = view_of(status.kind).page(status.ref, driver.run(_with_newest_key(status)), app.out)
+    shown = driver.run(_with_newest_key(status))
+    page = view_of(status.kind).page(status.ref, shown, app.out)
+    if isinstance(shown, PermitStatus):
+        page = "\n\n".join([page, *map(one_line, describe_ended_scripts(shown.ref, shown.holders, app.flags))])
     if status.key or not status.spec.keyed:
         return page
     from konductor_core.explain.live.statuses import failures

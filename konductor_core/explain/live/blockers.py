@@ -417,6 +417,8 @@ class Blockers:
             return [root]
         if vanished := graph.vanished(held):
             return [self._root("vanished", graph.namespace, f"{held.ref.id} {held.holder}", vanished)]
+        if held.ended_script:
+            return [self._root("script", graph.namespace, f"{held.ref.id} {held.holder}", held)]
         members = graph.members_of(held) if held.lease.hold else []
         own_names = {held.holder, held.root, held.actor, *held.pods, *members}
         names = [_namespace_and_name(graph.namespace, name) for name in own_names]

@@ -414,6 +414,8 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
             return sentences.idle(first._replace(name=root.name))
         case Vanished():
             return sentences.vanished(graph, first)
+        case Held():
+            return f"{first.holder} holds {first.ref.id}; {first.ended_script}"
         case Unmet():
             text = f"{first.check.ref.relative_to(root.namespace)} {sentences.not_met(first)}"
             pod = pod_in_the_way(graph, first)

@@ -305,6 +305,7 @@ class _Subject:
         refs = [other for other in graph.refs() if ref in {other, other.parent}]
         self.waits = [wait for other in refs for wait in graph.waiting_for(other)]
         self.failed += (Closed(other) for other in refs if _has_ended_work(graph, other))
+        self.failed += (held for other in refs for held in graph.held.get(other, ()) if held.ended_script)
         self._denied_pods = graph.denied_at(ref)
         key_refs = [other for other in refs if other.key and _is_in_use(graph, other)]
         key_refs.sort(key=lambda key_ref: not graph.waiting(key_ref))
@@ -322,7 +323,7 @@ class _Subject:
             self.chain.holder(holder)
             self.waits += graph.waits_of(holder)
             leases = graph.held_by(holder)
-            self.failed += (held for held in leases if held.lease.hold)
+            self.failed += (held for held in leases if held.lease.hold or held.ended_script)
             self.failed += (graph.obstacles[held.actor] for held in leases if held.actor in graph.obstacles)
             self._note_failed_runs(holder)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))

@@ -85,6 +85,7 @@ class WaitGraph:
         self._snapshot = snapshot
         self.hosts = [WaitGraph(host) for host in snapshot.hosts]
         self._unknown_pods = snapshot.unknown_pods
+        self._ended_scripts = snapshot.ended_scripts
         self.obstacles = {obstacle.who: obstacle for obstacle in snapshot.notes.obstacles}
         """Why pods cannot start, or workloads cannot create pods, by the pod's name or the workload's `KIND/NAME`."""
         self.suspended = {job.name: job for job in snapshot.notes.idle.jobs}
@@ -314,7 +315,12 @@ class WaitGraph:
         """Record the leases, waits and cap that one object's status lists."""
         if isinstance(status, PermitStatus):
             self.held[ref] = [
-                Held(ref, lease, any(user.uid in self._unknown_pods for user in lease.users))
+                Held(
+                    ref,
+                    lease,
+                    any(user.uid in self._unknown_pods for user in lease.users),
+                    self._ended_scripts.get((ref, lease.holder), ""),
+                )
                 for lease in status.holders
             ]
             self.holds += status.holds

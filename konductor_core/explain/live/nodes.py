@@ -34,6 +34,7 @@ RootType = Literal[
     "suspended",
     "finished",
     "vanished",
+    "script",
     "retry",
     "unknown",
     "held",

@@ -35,6 +35,8 @@ class Held:
     """The lease and its holder."""
     is_of_unknown_pod: bool = False
     """True if the holder may be a pod of another cluster."""
+    ended_script: str = ""
+    """If the script that has acquired it with koncli is known to have ended, a clause that says so."""
 
     @property
     def holder(self) -> str:

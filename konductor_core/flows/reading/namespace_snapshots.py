@@ -28,6 +28,7 @@ from konductor_core.flows.reading.idle import IdleWork
 from konductor_core.flows.reading.obstacles import Obstacle, parse, read_denied, read_refused
 from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, READERS, listeners_of, read_keys, waiters_of
 from konductor_core.models import BarrierStatus, GateStatus, MutexStatus, PermitStatus, WaitGroupStatus
+from konductor_core.settings.scripts import ended_script
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -125,6 +126,8 @@ class NamespaceSnapshot:
 
     Only those holders are checked that keep others waiting, or whose leases have no TTL.
     """
+    ended_scripts: dict[tuple[ObjectRef, str], str] = field(default_factory=dict)
+    """Object and holder of each lease whose script has ended on the reader's machine → a clause that says so."""
     origins: dict[str, Origin] = field(default_factory=dict)
     """The workload, run and result of each pod, by the pod's name."""
     missing_controller: str = ""
@@ -234,8 +237,15 @@ def _complete_namespace(snapshot: NamespaceSnapshot, guest_locks: Sequence[Objec
         busy_keys=snapshot.busy_keys,
         failed_waits=failed_waits,
         unknown_pods=unknown_pods,
+        ended_scripts=_ended_scripts(statuses),
         origins=pod_origins,
     )
+
+
+def _ended_scripts(statuses: Iterable[Status]) -> dict[tuple[ObjectRef, str], str]:
+    locks = [status for status in statuses if isinstance(status, PermitStatus)]
+    leases = [(lock.ref, lease) for lock in locks for lease in lock.holders]
+    return {(ref, lease.holder): ended for ref, lease in leases if (ended := ended_script(lease.users))}
 
 
 def _given_up(namespace: str, pod_origins: dict[str, Origin]) -> list[ObjectRef]:

@@ -30,7 +30,7 @@ from konductor_core.explain.live.remedies.locks import (
     resuming_slots,
 )
 from konductor_core.explain.live.remedies.pods import correcting_template, starting_one
-from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
+from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl, release_command
 from konductor_core.explain.live.waits import Wait
 from konductor_core.models import (
     BarrierStatus,
@@ -81,6 +81,9 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_denial(graph, first.who, first.denial)
         case "vanished":
             yield from releasing_by_force([first.held])
+        case "script":
+            risk = "work that the script has left running loses the lock"
+            yield Remedy("if its work has ended too, release", release_command(first.ref, first.lease), risk=risk)
         case "room":
             yield from _of_shortage(namespace, first)
         case "start":
