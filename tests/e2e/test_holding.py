@@ -60,6 +60,27 @@ def test_a_pod_that_is_deleted_by_force_keeps_its_lease_until_its_app_has_ended(
     assert "arrived" not in history
 
 
+@pytest.mark.parametrize("path", ["/dev/termination-log", "/dev/why"])
+def test_only_a_restart_of_its_container_takes_over_the_lock_of_a_helper_script(path, namespace):
+    namespace.apply(konductor("Mutex", "m"))
+    lock = "sh -c 'koncli mutex lock m || exit'"
+    script = f"""
+        [ ! -e /dev/shm/other ] || {{ {lock} && koncli mutex unlock m && echo again; exit 0; }}
+        {lock}; {lock} || echo "second $?" >/dev/shm/locked
+        until [ -e /dev/shm/other ]; do sleep 0.2; done; exit 1
+    """
+    other = f'until [ -e /dev/shm/locked ]; do sleep 0.2; done; {lock} || echo "other $?"; cat /dev/shm/locked'
+    made = annotated("app", script, connect="main,other")
+    (main,) = made["spec"]["containers"]
+    main["terminationMessagePath"] = path
+    made["spec"]["containers"].append({**main, "name": "other", "command": ["sh", "-c", f"{other}; >/dev/shm/other"]})
+    namespace.apply(changed(made, restartPolicy="OnFailure"))
+    ended(namespace, "app")
+    assert "again" in namespace("logs", "app", "-c", "main").split()
+    said = namespace("logs", "app", "-c", "other")
+    assert all(part in said for part in ("a script in the container main", "other 4", "second 4")), said
+
+
 def test_pods_that_fill_the_quota_of_the_job_they_wait_for_are_told_so(namespace):
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
     namespace.apply(konductor("Barrier", "b", expected=1), quota)

@@ -27,10 +27,10 @@ _PLURALS: Final = {"Mutex": "mutexes", "Semaphore": "semaphores", "RWMutex": "rw
 def commands(scenario: Scenario, step: Step, host: str) -> tuple[str, str]:
     """Return the lines that lock and set `token` and `slots`, and the line that unlocks after a success."""
     lock, unlock = _of_api(scenario, step) if scenario.locked_by(step) == "api" else _of_script(scenario, step, host)
-    # The shell runs a trap only between commands and in `wait`.
+    # The shell runs a trap only between commands and in `wait`. The subshell that locks ends before the work begins.
     lines = f"""\
 trap 'exit 143' TERM
-{shlex.join(lock)} >/dev/shm/grant &
+({shlex.join(lock)} || exit) >/dev/shm/grant &
 wait $! || exit
 grant=`python -c {shlex.quote(_READ_GRANT)} </dev/shm/grant`
 read -r token slots <<<"$grant"
