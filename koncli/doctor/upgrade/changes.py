@@ -43,6 +43,7 @@ class Affected(NamedTuple):
 
 UNSEEN: Final = (
     "manifests that are not applied, and tools that have no pod or Job now, such as Airflow between its runs",
+    "scripts that call koncli mutex lock and its like: a lock now lasts as long as the Unix session that took it",
     "a Redis with Sentinel or Cluster: each grant waits for all replicas, so list all Sentinels in the URL",
     "Python environments: koncli and the library need redis-py 8.2.1 and click 8.5.1",
     "the release of koncli and the library in your images: docs/upgrades.md#find-old-clients-and-pods",
