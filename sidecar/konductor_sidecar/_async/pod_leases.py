@@ -348,9 +348,11 @@ class AsyncPodLeases:
             return
         reason = lease.reason or ENDED
         is_certain = reason == ENDED or self.is_loss_final  # with `ENDED`, Redis itself has said that the lease is gone
-        held.state = LOST if is_certain else UNKNOWN
+        state = LOST if is_certain else UNKNOWN
+        # The volume first: a check in another thread calls `on_lost` only for a loss that it finds in doubt there.
+        self._show_state(held.grant, state)
+        held.state = state
         self._unreported.append((held.grant, reason))
-        self._show_state(held.grant, held.state)
         self.save()
         self.wake()
         if is_certain:

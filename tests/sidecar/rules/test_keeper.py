@@ -331,6 +331,22 @@ def test_an_unanswered_renewal_is_no_loss_and_fails_no_init_container(sandbox):
     assert (sandbox.shown(), sandbox.losses, reports(sandbox), sandbox.holders()) == ("held", [], [], ["load-1"])
 
 
+def test_a_check_that_runs_while_a_doubt_is_noted_does_not_hide_the_loss(sandbox, monkeypatch):
+    pod_leases = keeping(sandbox)
+    sandbox.k.semaphore("load").force_release("load-1")
+    show_state = sandbox.volume.show_state
+
+    def check_and_show(grant, state):
+        if state == "unknown":
+            pod_leases.check()
+        show_state(grant, state)
+
+    monkeypatch.setattr(sandbox.volume, "show_state", check_and_show)
+    lose(pod_leases, UNANSWERED)
+    pod_leases.check()
+    assert (sandbox.shown(), sandbox.losses, len(reports(sandbox))) == ("lost", [(LOAD, UNANSWERED)], 1)
+
+
 def test_a_pod_that_ends_just_after_an_outage_releases_and_reports_no_loss(sandbox):
     pod_leases = keeping(sandbox)
     lose(pod_leases, UNANSWERED)
