@@ -1,6 +1,6 @@
 """Starts a *renewer*: a detached process that renews a script's leases (granted locks) while its Unix session runs.
 
-A renewer is a fork of koncli, so it needs none of koncli's files, which a tool such as `uvx` may delete at its exit.
+A renewer is a fork of koncli, so it goes on after a tool such as `uvx` has deleted koncli's files.
 
 It locks an empty file in the temporary directory for each of its leases. That shows a second renewer, as after a
 repeated acquire, that it is not needed. A release deletes the file, which has the renewer check its lease at once, and

@@ -349,7 +349,8 @@ class AsyncPodLeases:
         reason = lease.reason or ENDED
         is_certain = reason == ENDED or self.is_loss_final  # with `ENDED`, Redis itself has said that the lease is gone
         state = LOST if is_certain else UNKNOWN
-        # The volume first: a check in another thread calls `on_lost` only for a loss that it finds in doubt there.
+        # Write the state before listing the loss. A check in another thread may settle a listed loss at once, and
+        # calls `on_lost` only if the volume says `UNKNOWN`.
         self._show_state(held.grant, state)
         held.state = state
         self._unreported.append((held.grant, reason))
