@@ -28,6 +28,9 @@ class Api(BaseHTTPRequestHandler):
         self.server.requests.append((self.command, self.path, self.headers["Content-Type"], json.loads(body or "null")))
         status, text, headers = self.server.answers.pop(0) if self.server.answers else (200, "{}", {})
         self.send_response(status)
+        # Without a length, kubectl passes the answer on at once. Go's server then closes the request's body, and if
+        # kubectl has not yet read that body's end, it drops its HTTP/1 connection to this server, and cuts the answer.
+        self.send_header("Content-Length", str(len(text.encode())))
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()
