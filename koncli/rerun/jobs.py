@@ -23,7 +23,8 @@ from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.rules.arrivals.attempts import Attempt, called
 from konductor_core.rules.arrivals.jobs import Job, pod_of
 from konductor_core.rules.arrivals.outcomes import real_successes
-from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
+from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, work_of
+from konductor_core.values.cron import job_name
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.index_ranges import ranges_of, ranges_text

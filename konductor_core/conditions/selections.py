@@ -57,7 +57,7 @@ class KnownJob(NamedTuple):
     def matches(self, name: str) -> bool:
         """Return whether `name`, which is a Job's name or a selector, matches this Job, whatever the Job's run."""
         if is_selector(name):
-            return selects(name, self.labels)
+            return selects(name, self.labels, self.cron_job)
         return name == self.name
 
     def counts_for(self, name: str, run: str) -> bool:

@@ -1,6 +1,6 @@
 """Parses the conditions of `wait-for`. They are those of a gate, and three further forms.
 
-- `job[app=shop,tier=db]:3` is a `JobSelector`.
+- `job[app=shop,tier=db]:3` and `cronjob/extract` are each a `JobSelector`.
 - `job/work=Finished` is a `JobEnd`.
 - `rollout.argoproj.io/api={.status.phase}=Healthy` is a `StatusField`.
 """
@@ -11,7 +11,7 @@ from typing import Final
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.gate import OTHER_NAMES, STATES, Condition
 from konductor_core.values.identity import Kind
-from konductor_core.values.selectors import selector_name
+from konductor_core.values.selectors import owner_selector, selector_name, selector_text
 
 __all__ = [
     "FINISHED",
@@ -29,6 +29,7 @@ FINISHED: Final = "Finished"
 """The state of a Job that has ended in any way."""
 
 _OURS: Final = frozenset(Kind)
+_KIND_KEYS: Final = frozenset(kind.key for kind in Kind)
 _SEGMENT: Final = r"[^/\s,=:\[]+"
 """Matches a namespace, a kind or a name."""
 _SELECTED_TYPE: Final = rf"(?:{_SEGMENT}/)?{_SEGMENT}"
@@ -36,6 +37,8 @@ _START: Final = r"(?:^|(?<=[,\n]))[ \t]*"
 """Matches the start of a condition in a list."""
 _SELECTOR: Final = re.compile(rf"({_SELECTED_TYPE})\[([^\]]*)(\]?)(.*)", re.DOTALL)
 """The groups are the kind, the labels, the closing bracket if there is one, and the rest."""
+_CRON_JOB: Final = re.compile(rf"(?:({_SEGMENT})/)?(?i:cj|cronjobs?)(?:\.v1)?(?:\.batch)?/([^\s=:]+)([^\s{{]*)")
+"""The groups are the namespace, the CronJob's name, and the rest, which is no status field."""
 _FIELD: Final = re.compile(r"""([^=]+)=['"]?(\{.*)""", re.DOTALL)
 """The groups are the object, and all from the opening brace on."""
 _PATH_AND_VALUE: Final = re.compile(r"""\{(\.status(?:\.[-\w]+)+)\}['"]?(.*)""", re.DOTALL | re.ASCII)
@@ -65,7 +68,8 @@ class JobSelector(_Parsed):
     __slots__ = ()
 
     def __str__(self) -> str:
-        return f"{self.namespace}/job{self.name}" if self.namespace else f"job{self.name}"
+        text = selector_text(self.name)
+        return f"{self.namespace}/{text}" if self.namespace else text
 
 
 class JobEnd(_Parsed):
@@ -121,6 +125,9 @@ def parse_condition(words: str) -> Condition:
     """Parse one condition of `wait-for`. Raises `InvalidInput`."""
     if selector := _SELECTOR.fullmatch(words):
         return _parse_selector(words, *selector.groups())
+    cron_job = _CRON_JOB.fullmatch(words)
+    if cron_job and (cron_job[1] or "").lower() not in _KIND_KEYS:  # in `mutex/cj/eu`, `cj` is a name and `eu` a key
+        return _parse_cron_job(words, *cron_job.groups())
     field = _FIELD.fullmatch(words)
     end = _END.fullmatch(words)
     if " " in words and not field:
@@ -176,20 +183,36 @@ def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str)
     named = Condition.parse(f"{kind}/any")
     if named.type != "Job":
         raise InvalidInput(f"{what} selects by labels, which only Jobs allow: name one {named.type}")
-    ending = re.fullmatch(rf"(?:=(Complete|{FINISHED}))?(?::(0*[1-9][0-9]{{0,8}}))?", rest)
     if not bracket:
         raise InvalidInput(f"{what} lacks its closing bracket: write job[LABEL=VALUE,…]")
-    if ending is None:
-        raise InvalidInput(
-            f"{what} cannot have {quoted(rest)} after its selector: write nothing, ={FINISHED}, the least number of "
-            f"Jobs as in :3, or both as in ={FINISHED}:3; other states need a name, as in job/NAME=Failed"
-        )
+    state, minimum = _state_and_minimum(words, rest)
     try:
         name = selector_name(labels)
     except InvalidInput as error:
         raise InvalidInput(f"{what}: {error.message}") from None
+    return JobSelector("Job", name, named.namespace, state, minimum)
+
+
+def _parse_cron_job(words: str, namespace: str | None, name: str, rest: str) -> JobSelector:
+    """Parse a selector by owner. `words` is all of it; the other arguments are the groups of `_CRON_JOB`."""
+    try:
+        Condition("Job", name, namespace)  # checks both names
+    except InvalidInput as error:
+        raise InvalidInput(f"condition {quoted(words)}: {error.message}") from None
+    return JobSelector("Job", owner_selector(name), namespace, *_state_and_minimum(words, rest))
+
+
+def _state_and_minimum(words: str, rest: str) -> tuple[str | None, int | None]:
+    """Parse `rest`, the text after the selector of the condition `words`."""
+    ending = re.fullmatch(rf"(?:=(Complete|{FINISHED}))?(?::(0*[1-9][0-9]{{0,8}}))?", rest)
+    if ending is None:
+        raise InvalidInput(
+            f"condition {quoted(words)} cannot have {quoted(rest)} after its selector: write nothing, ={FINISHED}, the "
+            f"least number of Jobs as in :3, or both as in ={FINISHED}:3; other states need a name, as in "
+            "job/NAME=Failed"
+        )
     state, minimum = ending.groups()
-    return JobSelector("Job", name, named.namespace, state, int(minimum) if minimum else None)
+    return state, int(minimum) if minimum else None
 
 
 def _parse_field(words: str, named: Condition, field: str) -> StatusField:

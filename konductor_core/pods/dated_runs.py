@@ -26,6 +26,14 @@ _DAYS: Final = ("Ymd", "Yj", "GVu")
 _LONGER_PERIODS: Final = ("Y", "Ym", "G", "GV")
 """The sets of directives that name one year, month or week. `%V` counts the weeks of the year `%G`, not of `%Y`."""
 _TIMES_OF_DAY: Final = ("", "H", "HM", "HMS")
+_FIXED_PERIODS: Final = (
+    ("S", timedelta(seconds=1)),
+    ("M", timedelta(minutes=1)),
+    ("H", timedelta(hours=1)),
+    ("dju", timedelta(days=1)),
+    ("V", timedelta(weeks=1)),
+)
+"""The directives that keep their value for a fixed time, the shortest first."""
 
 
 class DatedRun(NamedTuple):
@@ -58,19 +66,28 @@ class DatedRun(NamedTuple):
 
         Return None if the template never has such a run.
         """
+        period = self.period_of(run)
+        return period[0] if period else None
+
+    def period_of(self, run: str) -> tuple[datetime, datetime] | None:
+        """Return the earliest scheduled time that gives this run, and the first later one that does not.
+
+        Both are local times without a zone. Return None if the template never has such a run.
+        """
         match = self.pattern.fullmatch(run)
         if match is None:
             return None
-        first_shift, _ = self.directives[0]
-        numbers = {
-            letter: int(digits)
-            for (shift, letter), digits in zip(self.directives, match.groups(), strict=True)
-            if shift == first_shift
-        }
+        numbers_by_shift: defaultdict[timedelta, dict[str, int]] = defaultdict(dict)
+        for (shift, letter), digits in zip(self.directives, match.groups(), strict=True):
+            numbers_by_shift[shift][letter] = int(digits)
         try:
-            return _start_of_period(numbers) - first_shift
+            start = max(_start_of_period(numbers) - shift for shift, numbers in numbers_by_shift.items())
+            end = min(_end_of_period(numbers) - shift for shift, numbers in numbers_by_shift.items())
+            numbers_at_start = [int((start + shift).strftime(f"%{letter}")) for shift, letter in self.directives]
         except ValueError, OverflowError:  # such as the month 13
             return None
+        # The numbers may contradict each other, as the day 366 does the year 2026.
+        return (start, end) if numbers_at_start == [int(digits) for digits in match.groups()] else None
 
 
 def run_expression(parts: Iterable[str | tuple[timedelta, str]]) -> re.Pattern[str]:
@@ -104,3 +121,14 @@ def _start_of_period(numbers: Mapping[str, int]) -> datetime:
     else:
         day = datetime(year, numbers.get("m", 1), numbers.get("d", 1))  # noqa: DTZ001
     return day.replace(hour=numbers.get("H", 0), minute=numbers.get("M", 0), second=numbers.get("S", 0))
+
+
+def _end_of_period(numbers: Mapping[str, int]) -> datetime:
+    """Return the first moment at which the directives no longer have these values. Raises as `_start_of_period`."""
+    start = _start_of_period(numbers)
+    for letters, length in _FIXED_PERIODS:
+        if not numbers.keys().isdisjoint(letters):
+            return start + length
+    if "m" in numbers:
+        return (start + timedelta(days=31)).replace(day=1)
+    return _start_of_period({letter: year + 1 for letter, year in numbers.items()})

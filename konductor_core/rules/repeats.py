@@ -19,11 +19,10 @@ from konductor_core.rules.schedules import (
     first_created,
     in_zone,
     is_by_hand,
-    job_name,
     scheduled_time,
     work_of,
 )
-from konductor_core.values.cron import Schedule
+from konductor_core.values.cron import Schedule, job_name
 from konductor_core.values.shapes import mapping
 
 if TYPE_CHECKING:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from konductor_core.errors import quoted
+from konductor_core.values.cron import job_name
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -26,7 +27,6 @@ __all__ = [
     "first_created",
     "in_zone",
     "is_by_hand",
-    "job_name",
     "scheduled_time",
     "work_of",
 ]
@@ -63,11 +63,6 @@ def cron_job_uid_of(metadata: Mapping[str, Any]) -> str:
 def _cron_job_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any]:
     owners = metadata.get("ownerReferences") or ()
     return next((owner for owner in owners if owner["kind"] == "CronJob"), {})
-
-
-def job_name(cron_job: str, scheduled: datetime) -> str:
-    """Return the name that a CronJob gives to its Job of this time."""
-    return f"{cron_job}-{int(scheduled.timestamp()) // 60}"
 
 
 def is_by_hand(metadata: Mapping[str, Any]) -> bool:

@@ -42,7 +42,7 @@ class ApiKind(NamedTuple):
         """The advice for a user who waits for a kind that never becomes ready, such as a ConfigMap. Else empty."""
         name = self.name.lower()
         if self.group in {"", "batch"} and name in {"cronjob", "cronjobs", "cj"}:
-            return "select its Jobs by their labels in wait-for, as in job[LABEL=VALUE]"
+            return "wait for its Jobs in a pod's wait-for, as in cronjob/NAME"
         if self.is_secret or (not self.group and name in {"configmap", "configmaps", "cm"}):
             return "mount it, so that the pod starts once it exists, or name the object that makes it, as in job/NAME"
         return ""

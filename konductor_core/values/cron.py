@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from datetime import date, tzinfo
 
-__all__ = ["Schedule"]
+__all__ = ["DueJob", "Schedule", "job_name"]
 
 _MACROS: Final = {
     "@yearly": "0 0 1 1 *",
@@ -31,6 +31,26 @@ _UNRESTRICTED: Final = re.compile(r"\*(/\+?0*1)?")
 """Matches `*` and `*/1`."""
 _SEARCHED_DAYS: Final = 5 * 366
 """How far Kubernetes looks for the next time."""
+_CLOCK_CHANGE: Final = timedelta(hours=2)
+"""The most by which the clocks of any zone go forward or back."""
+
+
+def job_name(cron_job: str, scheduled: datetime) -> str:
+    """Return the name that a CronJob gives to its Job of this time."""
+    return f"{cron_job}-{int(scheduled.timestamp()) // 60}"
+
+
+class DueJob(NamedTuple):
+    """A Job that a CronJob's schedule asks for, whether or not the Job exists."""
+
+    name: str
+    cron_job: str
+    time: datetime
+    """In the CronJob's zone."""
+    is_skipped: bool = False
+    """True if the clocks leave out the schedule's time, so that Kubernetes makes no Job. `time` is then later."""
+    is_suspended: bool = False
+    """True if the CronJob is suspended now."""
 
 
 class Schedule(NamedTuple):
@@ -53,6 +73,26 @@ class Schedule(NamedTuple):
         """
         times = self.fields.times(moment.astimezone(self.zone).date(), self.zone, step=step)
         return (start for start in times if (start > moment) == (step > 0))
+
+    def due_times(self, first: datetime, last: datetime) -> Iterator[tuple[datetime, bool]]:
+        """Yield each time at which work is due, in UTC, and whether Kubernetes skips it. The order is not exact.
+
+        The result has all times from `first` to `last`, and perhaps some around them. Unless the schedule has every
+        hour, its work is due once whatever the clocks do: at the first of two equal local times, and for a time that
+        the clocks leave out, as much later as they have jumped.
+        """
+        has_every_hour = len(self.fields.hours) == 24
+        # Local times without a zone, so that those which do not exist can be compared too.
+        earliest = first.astimezone(self.zone).replace(tzinfo=None) - _CLOCK_CHANGE
+        latest = last.astimezone(self.zone).replace(tzinfo=None) + _CLOCK_CHANGE
+        for local in self.fields.local_times(earliest, latest):
+            moment = local.replace(tzinfo=self.zone).astimezone(UTC)
+            other_moment = local.replace(tzinfo=self.zone, fold=1).astimezone(UTC)
+            is_skipped = other_moment < moment
+            if not has_every_hour:
+                yield moment, is_skipped
+            elif not is_skipped:
+                yield from ((start, False) for start in sorted({moment, other_moment}))
 
 
 class _Fields(NamedTuple):
@@ -83,10 +123,21 @@ class _Fields(NamedTuple):
         """Yield the times in UTC from one day on: forwards with a `step` of 1, backwards with -1."""
         for distance in range(_SEARCHED_DAYS):
             day = first + timedelta(days=step * distance)
-            day_fields_match = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
-            is_due_day = any(day_fields_match) if self.either_day else all(day_fields_match)
-            if day.month in self.months and is_due_day:
+            if self._allows(day):
                 yield from sorted(set(self._times_of(day, zone)))[::step]
+
+    def local_times(self, first: datetime, last: datetime) -> Iterator[datetime]:
+        """Yield the times of the whole hours from `first` to `last`, in order. No time has a zone."""
+        first_hour = first.replace(minute=0, second=0, microsecond=0)
+        for distance in range((last.date() - first.date()).days + 1):
+            day = first.date() + timedelta(days=distance)
+            for hour in sorted(self.hours) if self._allows(day) else ():
+                if first_hour <= datetime.combine(day, time(hour)) <= last:
+                    yield from (datetime.combine(day, time(hour, minute)) for minute in sorted(self.minutes))
+
+    def _allows(self, day: date) -> bool:
+        day_fields_match = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
+        return day.month in self.months and (any(day_fields_match) if self.either_day else all(day_fields_match))
 
     def _times_of(self, day: date, zone: tzinfo | None) -> Iterator[datetime]:
         """Yield the times of one day in UTC, in no order. A local time that occurs only once is yielded twice."""

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple, Self
 
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.values.names import join_key, unescaped
-from konductor_core.values.selectors import is_selector
+from konductor_core.values.selectors import is_selector, selector_text
 
 __all__ = ["API_VERSION", "GROUP", "VERSION", "Kind", "ObjectRef"]
 
@@ -82,7 +82,9 @@ class ObjectRef(NamedTuple):
     @property
     def id(self) -> str:
         """The name within the namespace: `semaphore/x`, or `barrier/x/2026-12-17` for a key."""
-        return f"{self.kind.lower()}{'' if is_selector(self.name) else '/'}{self.target}"
+        if is_selector(self.name):
+            return join_key(selector_text(self.name), self.key)
+        return f"{self.kind.lower()}/{self.target}"
 
     @property
     def target(self) -> str:

@@ -1,6 +1,7 @@
-"""Parses and matches label selectors that have only equalities.
+"""Parses and matches the selectors of Jobs: `job[app=shop,tier=db]` by labels, and `cronjob/extract` by owner.
 
-In a reference to the Jobs that a selector matches, the selector takes the place of the name: `[app=shop,tier=db]`.
+In a reference to the Jobs that a selector matches, the selector takes the place of the name: `[app=shop,tier=db]`. The
+selector by owner is `[@cronjob=extract]`, as if each Job of a CronJob had a label with a key that no real label has.
 """
 
 import re
@@ -13,10 +14,21 @@ from konductor_core.values.names import NAME_PATTERN
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["equalities", "is_selector", "selector_name", "selects"]
+__all__ = [
+    "equalities",
+    "is_selector",
+    "owner_selector",
+    "selected_owner",
+    "selector_in",
+    "selector_name",
+    "selector_text",
+    "selects",
+    "with_owner",
+]
 
 _VALUE: Final = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _KEY: Final = rf"((?=[^/]{{1,253}}/){NAME_PATTERN}/)?{_VALUE}"
+_OWNER: Final = "@cronjob"
 
 
 def selector_name(text: str) -> str:
@@ -43,8 +55,38 @@ def is_selector(name: str) -> bool:
     return name.startswith("[")
 
 
-def selects(selector: str, labels: Mapping[str, object]) -> bool:
-    """Return whether an object with these labels matches a selector that `selector_name` has returned."""
+def owner_selector(cron_job: str) -> str:
+    """Return the selector of a CronJob's Jobs."""
+    return f"[{_OWNER}={cron_job}]"
+
+
+def selected_owner(name: str) -> str:
+    """Return the CronJob of a selector by owner. Return "" for a selector by labels, or for a plain name."""
+    return equalities(name).get(_OWNER, "") if is_selector(name) else ""
+
+
+def selector_text(selector: str) -> str:
+    """Return a selector as `wait-for` has it: `job[app=shop]` or `cronjob/extract`."""
+    owner = selected_owner(selector)
+    return f"cronjob/{owner}" if owner else f"job{selector}"
+
+
+def selector_in(text: str) -> str:
+    """Return the selector for which `selector_text` gives this text, or "" if the text names something else."""
+    if text.startswith("cronjob/"):
+        return owner_selector(text.removeprefix("cronjob/"))
+    return text.removeprefix("job") if text.startswith("job[") else ""
+
+
+def with_owner(labels: Mapping[str, object], cron_job: str) -> Mapping[str, object]:
+    """Return all that a selector can ask of a Job: its labels, and its CronJob if it has one."""
+    return {**labels, _OWNER: cron_job} if cron_job else labels
+
+
+def selects(selector: str, labels: Mapping[str, object], cron_job: str = "") -> bool:
+    """Return whether a selector matches a Job that has these labels, and belongs to this CronJob."""
+    if owner := selected_owner(selector):
+        return owner == (cron_job or labels.get(_OWNER))
     return equalities(selector).items() <= labels.items()
 
 

@@ -73,9 +73,7 @@ def test_an_app_is_told_that_its_run_does_not_apply_to_a_workload(document, is_w
 @pytest.mark.parametrize(
     "condition, remedy",
     [
-        ("cronjob/x", "job[LABEL=VALUE]"),
-        ("other/cj/x", "job[LABEL=VALUE]"),
-        ("CronJobs[a=b]", "job[LABEL=VALUE]"),
+        ("CronJobs[a=b]", "cronjob/NAME"),
         ("configmap/x", "mount it"),
         ("cm/x", "mount it"),
         ("secret/x", "mount it"),
@@ -102,7 +100,6 @@ def test_the_first_refusal_shows_what_works(condition, remedy):
 @pytest.mark.parametrize(
     "condition, remedy",
     [
-        ("cronjob.batch/x", "job[LABEL=VALUE]"),
         ("configmap.v1/x", "mount it"),
         ("cronjob.example.com/x", ""),
         ("cronjob.batch/x={.status.lastScheduleTime}=2027-01-01T00:00:00Z", ""),

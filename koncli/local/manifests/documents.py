@@ -42,7 +42,8 @@ from konductor_core.check.reader import read_pipeline
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
-from konductor_core.rules.schedules import SCHEDULED, job_name
+from konductor_core.rules.schedules import SCHEDULED
+from konductor_core.values.cron import job_name
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, job_labels

@@ -26,6 +26,8 @@ def parsed(text, **labels):
     "text, condition",
     [
         ("job[b=2,a=1]", JobSelector("Job", "[a=1,b=2]")),
+        ("cronjob/extract", JobSelector("Job", "[@cronjob=extract]")),
+        ("data/CronJobs.batch/extract=Finished:2", JobSelector("Job", "[@cronjob=extract]", "data", "Finished", 2)),
         ("jobs.batch[ a = 1,\n  b==2 ]:5", JobSelector("Job", "[a=1,b=2]", value=5)),
         (
             "data/job[app.kubernetes.io/name=]=Finished:2",
@@ -73,6 +75,9 @@ def test_a_variable_after_an_equals_sign_stays_part_of_a_key():
     "text, remedy",
     [
         ("job[]", "LABEL=VALUE"),
+        ("job[@cronjob=extract]", "LABEL=VALUE"),
+        ("cronjob/extract=Failed", "other states need a name"),
+        ("cronjob/Extract", "Extract"),
         ("job[a]", "only equalities"),
         ("job[a!=b]", "only equalities"),
         ("job[a in (b,c)]", "only equalities"),

@@ -8,7 +8,8 @@ import pytest
 from konductor_core.controller.pods.waiting.wait_for import cron_job_runs
 from konductor_core.kube_client import ApiError, Forbidden
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
-from konductor_core.rules.schedules import SCHEDULED, job_name
+from konductor_core.rules.schedules import SCHEDULED
+from konductor_core.values.cron import job_name
 from konductor_core.values.identity import ObjectRef
 from tests.controller.wiring.gated import is_gated
 from tests.controller.wiring.replica import Replica, _without_sockets
