@@ -78,7 +78,7 @@ def selector_in(text: str) -> str:
     return text.removeprefix("job") if text.startswith("job[") else ""
 
 
-def with_owner(labels: Mapping[str, object], cron_job: str) -> Mapping[str, object]:
+def with_owner[T](labels: Mapping[str, T], cron_job: str) -> Mapping[str, T | str]:
     """Return all that a selector can ask of a Job: its labels, and its CronJob if it has one."""
     return {**labels, _OWNER: cron_job} if cron_job else labels
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from koncli.local.control.bodies import job_body, pod_body, replicas_body
 from koncli.local.pods.pod import FAILED
+from koncli.local.workloads.endings import counts_in_run
 from koncli.local.workloads.jobs import Job
 from konductor_core.check.label_index import LabelIndex
 from konductor_core.conditions.observed_states import (
@@ -27,7 +28,7 @@ from konductor_core.conditions.observed_states import (
     service_state,
     state_from_status,
 )
-from konductor_core.conditions.selections import is_of_run, selection_state
+from konductor_core.conditions.selections import selection_state
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.reading import snapshots
 from konductor_core.models.gate import STATES
@@ -120,7 +121,11 @@ class LocalStateReader:
         if (selector, run, left_out) not in self._selections:
             job_states = await self.of((ref for ref in selected if ref.name != left_out), "", selector)
             # A Job counts only if its `run` annotation, such as tonight's date, fits that of the pod.
-            counted = {ref.name: job for ref, job in job_states.items() if is_of_run(job.run, run, is_selected=True)}
+            counted = {
+                ref.name: job
+                for ref, job in job_states.items()
+                if counts_in_run(job.run, selected[ref].spec.dated_run, run)
+            }
             self._selections[selector, run, left_out] = selection_state(counted, run)
         return self._selections[selector, run, left_out]
 

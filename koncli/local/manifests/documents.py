@@ -42,12 +42,14 @@ from konductor_core.check.reader import read_pipeline
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
+from konductor_core.pods.dated_runs import DatedRun
 from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.cron import job_name
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, job_labels
 from konductor_core.values.names import check_name
+from konductor_core.values.selectors import with_owner
 from konductor_webhook.injection.environment import NO_JOB, PodJob
 
 if TYPE_CHECKING:
@@ -244,7 +246,8 @@ class Documents:
         metadata = _mapping(template, "metadata")
         annotations = {**_mapping(metadata, "annotations"), SCHEDULED: scheduled}
         job = {**template, "metadata": {**metadata, "annotations": annotations}}
-        self.add_job(job_name(name, minute), placed(job, self.namespaces.of(body)), where, "spec.jobTemplate")
+        job = placed(job, self.namespaces.of(body))
+        self.add_job(job_name(name, minute), job, where, "spec.jobTemplate", cron_job=name)
 
     def add_job(
         self,
@@ -253,6 +256,8 @@ class Documents:
         where: str,
         path: str = "",
         owner_labels: Mapping[str, str] | None = None,
+        *,
+        cron_job: str = "",
     ) -> None:
         """Add the Job at `path` of a document. Its owner adds `owner_labels` to its pods."""
         spec = _mapping(body, "spec")
@@ -276,7 +281,8 @@ class Documents:
                 replace(
                     job,
                     annotations=annotations,
-                    labels=labels,
+                    labels=with_owner(labels, cron_job),
+                    dated_run=DatedRun.of(job.pod.labels, annotations) if cron_job else None,
                     pod_at=lambda index: read_pod(injected_template(index), restart_policies),
                 )
             )

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.models import Condition
+    from konductor_core.pods.dated_runs import DatedRun
     from konductor_core.values.identity import ObjectRef
 
 _MET_BY_FAILURE: Final = frozenset({FINISHED, "Failed"})
@@ -35,9 +36,11 @@ class WorkloadState(NamedTuple):
     unmet: Sequence[Sequence[Unmet]]
     """The unmet conditions of each of its pods that has not ended."""
     labels: Mapping[str, str]
-    """The labels of a Job. Empty for other kinds."""
+    """The labels of a Job, with its CronJob. Empty for other kinds."""
     run: str = ""
     """The `run` annotation of its pods, such as tonight's date. It limits the Jobs that a selector names."""
+    dated_run: DatedRun | None = None
+    """The run of a Job's CronJob, if that run never recurs."""
     services: Collection[ObjectRef] = ()
     """The Services that select its pods."""
     is_done: bool = False
@@ -54,6 +57,15 @@ def is_final(unmet: Unmet) -> bool:
     Other objects are never final: a failed Gate can still be reset.
     """
     return unmet.outlook == "failed" and unmet.check.type in WORKLOADS
+
+
+def counts_in_run(job_run: str, dated_run: DatedRun | None, run: str) -> bool:
+    """Return whether a selected Job counts for a pod of `run`. `dated_run` is the run of the Job's CronJob.
+
+    A local run starts all CronJobs at once, so a report on yesterday meets today's extract. The one Job of a CronJob
+    therefore stands for the Jobs of all runs that the CronJob can have.
+    """
+    return is_of_run(job_run, run, is_selected=True) or bool(dated_run and dated_run.period_of(run))
 
 
 class Ending:
@@ -154,5 +166,5 @@ class Ending:
         return [
             job
             for job in other_jobs
-            if selects(target.name, job.labels) and is_of_run(job.run, dependent.run, is_selected=True)
+            if selects(target.name, job.labels) and counts_in_run(job.run, job.dated_run, dependent.run)
         ]

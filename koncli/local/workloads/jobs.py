@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from koncli.local.fields import Fields
     from koncli.local.pods.pod import Pod
+    from konductor_core.pods.dated_runs import DatedRun
 
 COMPLETE: Final = "Complete"
 
@@ -80,7 +81,9 @@ class JobSpec:
     annotations: Mapping[str, str] = field(default_factory=dict)
     """The annotations of the pod template, before their variables are replaced."""
     labels: Mapping[str, str] = field(default_factory=dict)
-    """The Job's own labels."""
+    """All that a selector can ask of the Job: its own labels, and its CronJob."""
+    dated_run: DatedRun | None = None
+    """The run of the Job's CronJob, if that run never recurs."""
     pod_at: Callable[[int], PodSpec] | None = None
     """Returns the pod of an index, with that index's values for the variables in the annotations."""
 

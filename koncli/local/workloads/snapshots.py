@@ -34,7 +34,11 @@ def workload_state_of(workload: Job | Replicas | Pod, services: Services) -> Wor
     if isinstance(workload, Job):
         state = _of_pods("Job", workload.name, workload.spec.pod, workload.pods, services)
         has_deadline = workload.spec.deadline_ms is not None
-        return state._replace(labels=workload.spec.labels, has_time_limit=state.has_time_limit or has_deadline)
+        return state._replace(
+            labels=workload.spec.labels,
+            dated_run=workload.spec.dated_run,
+            has_time_limit=state.has_time_limit or has_deadline,
+        )
     state = _of_pods(workload.spec.kind, workload.name, workload.spec.pod, workload.pods, services)
     return state._replace(is_done=workload.available.is_set())
 

@@ -28,12 +28,12 @@ MIGRATE = annotated(job("migrate", "echo migrated"), run="$(label:job-name)")
 
 
 @asynccontextmanager
-async def judging(server, folder, wait_for, *runs):
+async def judging(server, folder, wait_for, *runs, jobs=(MIGRATE,)):
     """Yield a run in which nothing starts, with one waiting pod for each of the `runs`."""
     pods = [bare_pod(run, "true") for run in runs]
     for pod, run in zip(pods, runs, strict=True):
         pod["metadata"]["annotations"] = {"konductor.io/wait-for": wait_for, "konductor.io/run": run}
-    cluster = LocalCluster(read(folder, yaml.safe_dump_all([MIGRATE, *pods])), {"default": Mock()}, *[Mock()] * 3)
+    cluster = LocalCluster(read(folder, yaml.safe_dump_all([*jobs, *pods])), {"default": Mock()}, *[Mock()] * 3)
     async with AsyncKonductor(server.url, namespace="default") as k:
         said = []
         conditions = LocalWaitForTracker(k, cluster, said.append)
@@ -107,6 +107,43 @@ def test_jobs_run_in_the_order_of_their_conditions(local):
     )
     assert (done.code, done.said()) == (0, ["migrated", "loaded", "reported"]), done
     assert "waits for job/load: " in done.out
+
+
+def cron_job(name, script, run="$(scheduled:%Y-%m-%d)", **annotations):
+    template = annotated(job(name, script, job={"backoffLimit": 0}), run=run, **annotations)
+    spec = {"schedule": "@hourly", "jobTemplate": {"metadata": {"labels": {"app": "etl"}}, "spec": template["spec"]}}
+    return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": spec}
+
+
+@pytest.mark.parametrize("wait_for", ["cronjob/eu, cronjob/us", "job[app=etl]"])
+async def test_the_one_job_of_a_cron_job_counts_for_each_run_of_its_format(any_server, tmp_path, wait_for):
+    documents = [
+        cron_job("eu", "true"),
+        cron_job("us", "true", "$(scheduled-48h:%Y-%m-%d)"),
+        cron_job("report", "true", "$(scheduled-48h:%Y-%m-%d)"),
+        cron_job("monthly", "true", "$(scheduled:%Y-%m)"),
+    ]
+    async with judging(any_server, tmp_path, wait_for, "2026-12-14", "v1", jobs=documents) as run:
+        eu, us, report, _ = run.cluster.jobs
+        for awaited in (report, us, eu):
+            assert await run.waiting() == ["2026-12-14", "v1"]
+            awaited.phase = "Complete"
+        assert await run.waiting() == ["v1"]
+    assert "@" not in "".join(run.said)
+
+
+def test_a_clean_up_runs_after_a_chain_of_cron_jobs_has_failed(local):
+    done = local.run(
+        cron_job("tidy", "echo tidied", "$(scheduled-48h:%Y-%m-%d)", wait_for="cronjob/load=Finished"),
+        cron_job("report", "echo reported", wait_for="cronjob/load"),
+        cron_job("load", "echo loaded; false", wait_for="cronjob/extract"),
+        cron_job("extract", "echo extracted"),
+    )
+    assert (done.code, done.said(), "FAILED job/load-" in done.out) == (1, ["extracted", "loaded", "tidied"], True), (
+        done
+    )
+    assert "waits for cronjob/extract: " in done.out
+    assert "@cronjob" not in done.out
 
 
 def test_other_waits_follow_in_init_containers(local):
