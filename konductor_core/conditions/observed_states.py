@@ -16,6 +16,7 @@ from konductor_core.values.shapes import mapping
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from konductor_core.conditions.missing_jobs import ExpectedJobs
     from konductor_core.models import Status
 
 __all__ = [
@@ -70,6 +71,8 @@ class ObservedState:
     """True if the state is provisional. It may change without a watch event, so it must be read again later."""
     jobs: Mapping[str, ObservedState] | None = None
     """Of a selector: the Jobs that count, by their names."""
+    missing: ExpectedJobs | None = None
+    """Of a selector that awaits what CronJobs schedule: the due Jobs that are not among `jobs`."""
     fields: Mapping[str, str] | None = None
     """The scalar fields of the status as text, by paths such as `.status.phase`."""
     is_outdated: bool = False

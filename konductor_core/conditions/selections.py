@@ -15,10 +15,8 @@ if TYPE_CHECKING:
 
     from konductor_core.models import Condition
 
-__all__ = ["ANY_JOB", "NAMED", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_state"]
+__all__ = ["ANY_JOB", "KnownJob", "is_of_run", "is_wanted_end", "lacking_jobs", "selection_state"]
 
-NAMED: Final = 3
-"""The most Jobs that a message lists by name."""
 ANY_JOB: Final = "[]"
 """The selector without labels, which matches all Jobs of a run."""
 
@@ -53,6 +51,12 @@ class KnownJob(NamedTuple):
     def order(self) -> tuple[int, int]:
         """A sort key, greater for a newer attempt. Creation times have whole seconds, so `version` breaks ties."""
         return self.created_ms, self.version
+
+    @property
+    def work(self) -> str:
+        """For a CronJob's Job, the name of the scheduled Job that it is or repeats. For any other Job, ""."""
+        name, slash, _arrival_id = self.attempt_group.partition("/")
+        return name if slash else ""
 
     def matches(self, name: str) -> bool:
         """Return whether `name`, which is a Job's name or a selector, matches this Job, whatever the Job's run."""

@@ -11,6 +11,7 @@ compares their state with the condition. Other conditions take only the second s
 - *Attempts* are Jobs that repeat each other: they share a name, or a CronJob and a scheduled time (an *attempt group*).
 - A pod has *passed* a condition if a WaitRecord says that its revision, or a related revision, has met it before.
 - The *replacement grace* is the time just after an unsuccessful Job's deletion, in which a corrected Job may follow.
+- A Job is *due* if the schedule of a selected CronJob has a time in the pod's run.
 - A *revision* is the object that stands for one pod template, such as a ReplicaSet.
 - A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
 - A state is *unverified* while it is provisional, as for a failed Job that may turn out to be superseded.
@@ -21,9 +22,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.conditions.evaluate import GATES_FROM, check_condition, forbidden, reference_of
+from konductor_core.conditions.missing_jobs import NAMED, ExpectedJobs, describe_due, rerun_command
 from konductor_core.conditions.observed_states import QUOTED, ObservedState
 from konductor_core.conditions.selections import (
-    NAMED,
     KnownJob,
     is_of_run,
     is_wanted_end,
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "PASSED",
+    "SCHEDULED",
     "Outlook",
     "PodContext",
     "Unmet",
@@ -59,6 +61,8 @@ Outlook = Literal["pending", "absent", "failed"]
 
 PASSED: Final = ObservedState("passed")
 """The stand-in state for Jobs that a pod no longer needs. It meets the condition."""
+SCHEDULED: Final = "Scheduled"
+"""The summary of a selector that lacks only Jobs whose time has not come."""
 _IN_REPLACEMENT_GRACE: Final = ObservedState("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """The stand-in state for a Job that was just deleted without a success.
 
@@ -80,6 +84,8 @@ class PodContext(NamedTuple):
     """The attempt group of the Job that owns the pod. A selector never selects that group."""
     namespace: str = ""
     """The pod's namespace, for the commands of remedies."""
+    expected: ExpectedJobs | None = None
+    """The due Jobs, if the condition is a selector that awaits them."""
 
 
 class Unmet(NamedTuple):
@@ -92,7 +98,7 @@ class Unmet(NamedTuple):
     word: str = ""
     """Another name for `summary`."""
     jobs: tuple[str, ...] = ()
-    """Of a selector: the first Jobs that have failed, or else that are unfinished."""
+    """Of a selector: the first Jobs that have failed, or else that are due and late, or else that are unfinished."""
     has_pods: bool | None = None
     """Of a failed Job: whether pods of it are left. None if that is unknown."""
     run: str = ""
@@ -210,17 +216,31 @@ def _state_of_selector(
             attempt_groups[job.attempt_group].append(job)
 
     counted: dict[str, ObservedState] = {}
+    deleted_jobs = []  # those that do not meet the condition, and whose outcomes count for the pod
+    present_work = set()
     for attempts in attempt_groups.values():
         if counting_attempt := _counting_attempt(condition, attempts, valid_uids):
             name, observed_state = counting_attempt
             counted[name] = observed_state
+            present_work.add(attempts[0].work)
+        elif attempts[0].uid in valid_uids:
+            deleted_jobs.append(attempts[0])
 
     # A pod that has passed the condition needs no minimum number of Jobs, because some may have been deleted since.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
-    if not pod.has_passed:
-        counted |= _explain_missing_jobs(condition, attempt_groups.values(), valid_uids, pod, counted=len(counted))
-    return selection_state(counted, pod.run)
+    if pod.has_passed:
+        return selection_state(counted, pod.run)
+
+    # A deleted Job explains the wait if it is due, or if Jobs are too few. So it holds back no pod that can start.
+    if pod.expected:
+        missing_work = pod.expected.names - present_work
+        explaining = [job for job in deleted_jobs if job.work in missing_work]
+    else:
+        explaining = deleted_jobs[: max(0, (condition.value or 1) - len(counted))]
+    counted |= {job.name: _explain_deleted_job(condition, job, pod) for job in explaining}
+    missing = pod.expected and pod.expected.without(present_work.union(job.work for job in explaining))
+    return replace(selection_state(counted, pod.run), missing=missing)
 
 
 def _state_of_named_job(
@@ -285,30 +305,6 @@ def _counting_attempt(
     return None
 
 
-def _explain_missing_jobs(
-    condition: Condition,
-    attempt_groups: Iterable[Sequence[KnownJob]],
-    valid_uids: Container[str],
-    pod: PodContext,
-    *,
-    counted: int,
-) -> dict[str, ObservedState]:
-    """Return the names and states of the deleted Jobs that explain why a selector has too few Jobs.
-
-    `counted` is the number of Jobs that count. The result has at most as many Jobs as are missing, so it holds back no
-    pod that could start.
-    """
-    missing = (condition.value or 1) - counted
-    observed_states: dict[str, ObservedState] = {}
-    for attempts in attempt_groups:
-        if len(observed_states) >= missing:
-            break
-        latest = attempts[0]
-        if latest.uid in valid_uids and _counting_attempt(condition, attempts, valid_uids) is None:
-            observed_states[latest.name] = _explain_deleted_job(condition, latest, pod)
-    return observed_states
-
-
 def _explain_deleted_job(condition: Condition, job: KnownJob, pod: PodContext) -> ObservedState:
     """Return the state to report for a deleted Job whose outcome does not meet the condition.
 
@@ -358,7 +354,7 @@ def unmet_conditions(
         if observed_state is PASSED:
             continue
         if observed_state and observed_state.jobs is not None:  # only a selector's state has `jobs`
-            unmet = _unmet_selector(condition, target, observed_state.jobs, namespace, run)
+            unmet = _unmet_selector(condition, target, observed_state, namespace, run)
         else:
             unmet = _unmet_object(condition, target, observed_state, namespace, run)
         if unmet:
@@ -414,21 +410,28 @@ def _field_state(condition: StatusField, object_state: ObservedState) -> Observe
 
 
 def _unmet_selector(
-    condition: Condition, target: ObjectRef, jobs: Mapping[str, ObservedState], home: str, run: str
+    condition: Condition, target: ObjectRef, selection: ObservedState, home: str, run: str
 ) -> Unmet | None:
-    """Return why a selector keeps a pod of the namespace `home` waiting, or None if the condition is met.
-
-    `jobs` has the states of the Jobs that count for the pod, by name.
-    """
+    """Return why a selector keeps a pod of the namespace `home` waiting, or None if the condition is met."""
+    jobs = selection.jobs or {}
+    missing = selection.missing or ExpectedJobs()
     failed, unfinished = lacking_jobs(condition, jobs)
     lacking = failed or unfinished
-    needed = max(condition.value or 1, len(jobs))
-    if not lacking and len(jobs) == needed:
+    needed = max(condition.value or 1, len(jobs) + len(missing.late) + len(missing.coming))
+    if not lacking and len(jobs) == needed and not missing.obstacle:
         return None
     check = Check("Job", target.name, target.namespace, condition.wanted, condition.value, met=False, message="")
     is_home = target.namespace == home  # names and numbers of another namespace's Jobs are not revealed
+    progress = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
+
+    # A user must act for the due Jobs. That matters more than an unfinished Job, and less than a failed one.
+    if not failed and (missing.obstacle or missing.late):
+        return _lacking_due_jobs(check, missing, run, is_home=is_home)
 
     # No Job is failed or unfinished, but there are too few.
+    if not lacking and missing.coming:
+        message = f"next is {describe_due(missing.coming[:1])}, {progress}" if is_home else SCHEDULED
+        return Unmet(replace(check, message=message), "pending", SCHEDULED, run=run)
     if not lacking:
         if not jobs:
             matches = "no Job"
@@ -442,7 +445,6 @@ def _unmet_selector(
     # Some Jobs have failed, or are unfinished.
     summary = _summary_of_selection(jobs, failed, unfinished)
     job_phrases = [f"{name} is {_summary_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
-    progress = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
     message = ", ".join([*job_phrases, progress]) if is_home else summary
     is_superseded = bool(failed) and all(jobs[name].is_superseded for name in failed)
     check = replace(check, message=message, is_superseded=is_superseded)
@@ -451,6 +453,21 @@ def _unmet_selector(
         check = replace(check, message=f"{check.message}: {remedy}", remedy=remedy)
     named_jobs = tuple(lacking[:NAMED]) if is_home else ()
     return Unmet(check, "failed" if failed else "pending", summary, named_jobs, run=run)
+
+
+def _lacking_due_jobs(check: Check, missing: ExpectedJobs, run: str, *, is_home: bool) -> Unmet:
+    """Return the report of a selector whose due Jobs are unknown or late."""
+    late_jobs: tuple[str, ...] = ()
+    if missing.obstacle:
+        message, remedy = missing.obstacle, missing.remedy
+    elif is_home:
+        message = f"lacks {describe_due(missing.late)}"
+        remedy = f"to create the missing Jobs, run {rerun_command(run, check.namespace)}"
+        late_jobs = tuple(job.name for job in missing.late[:NAMED])
+    else:
+        message = f"lacks Jobs that were due in run {run}"
+        remedy = f"create them with koncli rerun cronjob/NAME --scheduled TIME -n {check.namespace}"
+    return Unmet(replace(check, message=f"{message}: {remedy}", remedy=remedy), "absent", jobs=late_jobs, run=run)
 
 
 def _summary_of_selection(jobs: Mapping[str, ObservedState], failed: Sequence[str], unfinished: Sequence[str]) -> str:

@@ -187,9 +187,10 @@ class Chain(NamedTuple):
 
     def _wait(self, number):
         stage, mode = self.stages[number], {"wait-mode": self.wait_mode}
+        selector = f"job[stage={stage}]" + ("" if self.has_cron_jobs else ":1")
         return {
             Link.NAME: {"wait-for": f"job/{self.job_name(stage)}"},
-            Link.SELECTOR: {"wait-for": f"job[stage={stage}]"},
+            Link.SELECTOR: {"wait-for": selector},
             Link.BARRIER: {"wait-barrier": stage, **mode},
             Link.WAIT_FOR_BARRIER: {"wait-for": f"barrier/{stage}"},
             Link.WAITGROUP: {"wait-waitgroup": stage, **mode},

@@ -5,14 +5,15 @@ pods as JSON in one key per namespace, where `koncli explain` finds them.
 """
 
 import json
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, get_args
 
-from konductor_core.conditions.selections import NAMED
+from konductor_core.conditions.missing_jobs import NAMED
 from konductor_core.conditions.wait_for import Outlook, Unmet
 from konductor_core.errors import Unreadable
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.flows.protocol.unreadable import MISREAD
-from konductor_core.flows.reading.obstacles import printable
+from konductor_core.flows.reading.obstacles import MAX_TEXT_LENGTH, printable
 from konductor_core.models.gate import CONDITIONS_MAX, Check
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL
@@ -70,6 +71,8 @@ def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
 
 def _encode(unmet: Unmet) -> dict[str, object]:
     check = unmet.check
+    if len(check.message) > MAX_TEXT_LENGTH:  # a reader cuts it, and could then not tell the state from the remedy
+        check = replace(check, message=check.message.removesuffix(f": {check.remedy}"))
     return {
         **{name: getattr(check, name) or "" for name in _CHECK_TEXT_FIELDS},
         "outlook": unmet.outlook,

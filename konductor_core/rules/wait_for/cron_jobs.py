@@ -14,21 +14,40 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.dated_runs import DatedRun
-from konductor_core.rules.schedules import in_zone, is_by_hand, scheduled_time
+from konductor_core.rules.schedules import SCHEDULED, cron_job_of, in_zone, is_by_hand, scheduled_time
 from konductor_core.rules.wait_for.dependents import Dependent, Template
 from konductor_core.values.cron import Schedule
-from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.kube_objects import KubeJob, KubeObject
 
 if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
-__all__ = ["KEPT_CRON_JOB_RUNS", "WaitingCronJob"]
+__all__ = ["KEPT_CRON_JOB_RUNS", "JobOrigin", "WaitingCronJob"]
 
 KEPT_CRON_JOB_RUNS: Final = 1_000
 """How many runs of one CronJob are remembered: the latest by scheduled time."""
 _MAX_STARTS_PER_RUN: Final = 100
 """For how many scheduled times of one run the variables in `wait-for` are replaced."""
+
+
+class JobOrigin(NamedTuple):
+    """What a waiting pod's own Job says about the pod's selectors by label."""
+
+    cron_job: str
+    """The name of the Job's CronJob, or ""."""
+    awaits_due_jobs: bool
+    """True if a selector without a count also awaits the Jobs that the selected CronJobs schedule for the run."""
+
+    @classmethod
+    def of(cls, body: Json | None, uid: str) -> Self:
+        """Read the Job with this uid. The pod of a Job that is gone may be a CronJob's, so it awaits the due Jobs."""
+        job = KubeJob(body or {})
+        if job.uid != uid:
+            return cls("", awaits_due_jobs=True)
+        cron_job = cron_job_of(job.metadata)
+        is_scheduled = bool(cron_job) or SCHEDULED in job.annotations  # a restore may drop the owner reference
+        return cls(cron_job, is_scheduled and DatedRun.of(job.template.labels, job.template.annotations) is not None)
 
 
 class WaitingCronJob(NamedTuple):

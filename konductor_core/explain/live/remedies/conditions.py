@@ -6,7 +6,9 @@ replace the object. A *run* names one execution of a pipeline, such as tonight's
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.missing_jobs import rerun_command
 from konductor_core.conditions.observed_states import UNUSED_KEY
+from konductor_core.conditions.wait_for import SCHEDULED
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.misspellings import suggestion_for
 from konductor_core.explain.live.nodes import FailedWork
@@ -23,7 +25,7 @@ from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models.failures import command_line
 from konductor_core.models.gate import ABSENT, REPLICATED, observed_state
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.selectors import is_selector
+from konductor_core.values.selectors import is_selector, selected_owner
 from konductor_core.values.similar import behind_kind, kind_advice, similar_object
 
 if TYPE_CHECKING:
@@ -53,13 +55,12 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     pod = pod_in_the_way(graph, condition)
     # A missing object has no `summary` of its state. An absent one with a summary is a Job of another run.
     exists_in_another_run = condition.outlook == "absent" and bool(condition.summary)
-    if condition.check.remedy:
+    if condition.outlook == "absent" and condition.jobs:  # the Jobs were due by the schedules of their CronJobs
+        yield Remedy("create the missing Jobs", rerun_command(condition.run, target.namespace), is_rerun=True)
+    elif condition.check.remedy:
         yield _of_deleted_job(graph, target, condition) or Remedy(condition.check.remedy)
     elif is_selector(target.name):
-        listing = command_line("kubectl", "-n", target.namespace, "get", "jobs", f"--selector={target.name[1:-1]}")
-        yield Remedy("see which Jobs have these labels", listing, "inspect")
-        if condition.outlook == "absent":
-            yield _supplying_selected(graph, target)
+        yield from _of_selector(graph, target, condition)
     elif exists_in_another_run:
         # That Job may be a migration that still runs, so no command deletes it.
         yield Remedy(f"see whether {target.id} has ended, and which run is newer", describe(target), "inspect")
@@ -88,6 +89,20 @@ def _of_deleted_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Re
     is_failed_job = target.kind == "Job" and target.namespace == graph.namespace and condition.outlook == "failed"
     cron_job = graph.failed_jobs.cron_job_of(target.name) if is_failed_job and not graph.is_local else ""
     return after_correction(cron_job, rerun_of_job(graph, target)) if cron_job else None
+
+
+def _of_selector(graph: WaitGraph, selector: ObjectRef, condition: Unmet) -> Iterator[Remedy]:
+    """Yield the steps for a selector whose report names no Job."""
+    namespace = selector.namespace
+    if cron_job := selected_owner(selector.name):
+        yield Remedy("see its schedule and its Jobs", kubectl(namespace, "describe", f"cronjob/{cron_job}"), "inspect")
+    elif condition.summary == SCHEDULED:
+        yield Remedy("see the schedules", kubectl(namespace, "get", "cronjobs"), "inspect")
+    else:
+        listing = command_line("kubectl", "-n", namespace, "get", "jobs", f"--selector={selector.name[1:-1]}")
+        yield Remedy("see which Jobs have these labels", listing, "inspect")
+    if condition.outlook == "absent":
+        yield _supplying_selected(graph, selector)
 
 
 def _supplying_selected(graph: WaitGraph, selector: ObjectRef) -> Remedy:

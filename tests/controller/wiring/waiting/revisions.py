@@ -33,6 +33,15 @@ def create(world, key, body):
     world.api.put(key, body and merged({"metadata": metadata}, body))
 
 
+def cron_job(world, name, schedule, *, run="$(scheduled:%Y-%m-%d)", stage="extract", namespace="etl", **spec):
+    """Create or change a CronJob whose Jobs have a run, and the label `stage`."""
+    pod = {"metadata": {"annotations": {"konductor.io/run": run} if run else {}}}
+    template = {"metadata": {"labels": {"stage": stage}}, "spec": {"template": pod}}
+    create(
+        world, ObjectRef("CronJob", namespace, name), {"spec": {"schedule": schedule, "jobTemplate": template, **spec}}
+    )
+
+
 def owned_by(kind, name, **labels):
     version = "batch/v1" if kind.endswith("Job") else "apps/v1"
     owner = {"apiVersion": version, "kind": kind, "name": name, "uid": f"uid-{name}", "controller": True}

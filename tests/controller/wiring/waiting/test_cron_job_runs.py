@@ -13,7 +13,7 @@ from konductor_core.values.cron import job_name
 from konductor_core.values.identity import ObjectRef
 from tests.controller.wiring.gated import is_gated
 from tests.controller.wiring.replica import Replica, _without_sockets
-from tests.controller.wiring.waiting.revisions import SOON, create, outcomes, owned_by, records
+from tests.controller.wiring.waiting.revisions import SOON, create, cron_job, outcomes, owned_by, records
 from tests.controller.wiring.waiting.shop import restart_controller, set_job, starts
 from tests.controller.wiring.world import merged
 
@@ -38,11 +38,11 @@ def report(world, run=DATE, wait_for=EXTRACTS, *, uid="uid-report", namespace="e
     create(world, REPORT._replace(namespace=namespace), {"metadata": {"uid": uid}, "spec": spec})
 
 
-async def scheduled(world, cron_job, time, *states, run=DATE, name="", uid="", **annotations):
+async def scheduled(world, owner, time, *states, run=DATE, name="", uid="", **annotations):
     """Take a CronJob's Job of a scheduled time through states, where None deletes it. Return the Job's name."""
-    name = name or job_name(cron_job, datetime.fromisoformat(time))
-    patch = merged(owned_by("CronJob", cron_job), {"metadata": {"annotations": {SCHEDULED: time}}})
-    patch["metadata"]["labels"] = {"stage": cron_job}
+    name = name or job_name(owner, datetime.fromisoformat(time))
+    patch = merged(owned_by("CronJob", owner), {"metadata": {"annotations": {SCHEDULED: time}}})
+    patch["metadata"]["labels"] = {"stage": owner}
     for state in states:
         set_job(world, state, name, uid=uid, patch=patch, run=run, **annotations)
     await world.wait(cron_job_runs.LONGEST_SPACING_SECONDS + SOON)
@@ -69,6 +69,7 @@ async def report_starts(world, night=NIGHT, *, wait_for=EXTRACTS, pod="p", run=N
 async def begin(world, *arguments, **spec):
     await Replica(world).lead()
     report(world, *arguments, **spec)
+    cron_job(world, "extract", "0 1 * * *")
     world.add_pod("with-a-run", owned_by("Job", "other"), run="other")  # has the Jobs of the namespace watched
     await world.wait(SOON)
 
@@ -276,13 +277,13 @@ async def test_the_jobs_of_another_namespace_are_remembered_if_it_allows_that(wo
     assert proven_runs(world) == runs
 
 
-async def test_without_the_right_to_list_cron_jobs_all_else_works_and_the_log_has_the_remedy(world, caplog):
+async def test_without_the_right_to_list_cron_jobs_a_count_works_and_the_log_has_the_remedy(world, caplog):
     world.api.refusals["list CronJob"] = Forbidden("cronjobs is forbidden")
     await begin(world)
     await extract(world, "Complete")
-    assert await report_starts(world, NIGHT)
+    assert await report_starts(world, NIGHT, wait_for=f"{EXTRACTS}:1")
     await extract(world, "Complete", night="2026-12-21")
-    assert caplog.text.count("need their awaited Jobs to exist: apply Konductor's ClusterRole") == 1
+    assert caplog.text.count("cannot wait for CronJobs: apply Konductor's ClusterRole") == 1
     world.api.refusals.clear()
     await world.wait(LONG)
     await extract(world, None, night="2026-12-21")

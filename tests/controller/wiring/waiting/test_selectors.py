@@ -122,7 +122,7 @@ async def test_a_selector_leaves_out_the_pods_own_job_and_its_earlier_attempts(w
     await Replica(world).lead()
     await night(world, "report-1", "Failed")
     await night(world, "report-again", "Running")
-    assert not await starts(world, "p", owned_by("Job", "report-again"), wait_for=EXTRACTS, run=TONIGHT)
+    assert not await starts(world, "p", owned_by("Job", "report-again"), wait_for=f"{EXTRACTS}:1", run=TONIGHT)
     await night(world, "orders-1", "Complete")
     assert not is_gated(world)
 

@@ -2,8 +2,8 @@
 
 Begin with `tracker`, which connects the other modules:
 
-- `evaluator` judges a pod, from `job_snapshots` of the Jobs in `jobs`, and from the WaitRecords that `pod_records`
-  finds for the pod.
+- `evaluator` judges a pod, from `job_snapshots` of the Jobs in `jobs`, from the schedules in `cron_jobs`, and from
+  the WaitRecords that `pod_records` finds for the pod.
 - `records` reads and writes WaitRecords. `outcome_recorder` stores what Jobs did, for gated pods, for the pod
   templates that `template_watcher` finds, and for the runs of CronJobs that `cron_job_runs` finds. `record_adopter`
   and `record_collector` look after restored and needless records.

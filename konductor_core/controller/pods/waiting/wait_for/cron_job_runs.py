@@ -9,7 +9,6 @@ extract that outlives the report's Job would be remembered a second time. The em
 """
 
 import asyncio
-import logging
 from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -17,9 +16,10 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.selections import ANY_JOB
 from konductor_core.controller.observability.clock import wall_clock_ms
+from konductor_core.controller.pods.waiting.wait_for.cron_jobs import RELIST_SECONDS, CronJobLister
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache, report_refusal
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.kube_client import ApiError, ApiUnavailable, Forbidden, KubernetesClient, Scope
+from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.rules.wait_for.cron_jobs import KEPT_CRON_JOB_RUNS, WaitingCronJob
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
@@ -36,10 +36,6 @@ if TYPE_CHECKING:
 
 __all__ = ["CronJobRunTracker"]
 
-log = logging.getLogger(__name__)
-
-RELIST_SECONDS: Final = 60.0
-"""The time between two lists of a namespace's CronJobs while none of its Jobs changes. CronJobs are not watched."""
 LONGEST_SPACING_SECONDS: Final = 5.0
 """The time between two lists of a namespace's CronJobs while its Jobs keep changing."""
 
@@ -66,7 +62,7 @@ class CronJobRunTracker:
 
     def __init__(
         self,
-        api: KubernetesClient,
+        lister: CronJobLister,
         state_reader: ObservedStateReader,
         recorder: EventRecorder,
         *,
@@ -74,7 +70,7 @@ class CronJobRunTracker:
         outcome_recorder: OutcomeRecorder,
         records: WaitRecordCache,
     ) -> None:
-        self._api = api
+        self._lister = lister
         self._state_reader = state_reader
         self._recorder = recorder
         self._jobs = jobs
@@ -82,8 +78,6 @@ class CronJobRunTracker:
         self._records = records
         self._followed: defaultdict[str, set[ObjectRef]] = defaultdict(set)
         """For each namespace: the `key` of each dependent that the `OutcomeRecorder` follows."""
-        self._forbidden_namespaces: set[str] = set()
-        """The namespaces whose last list of CronJobs was refused."""
         self._queue: WorkQueue[str] = WorkQueue(
             self._update, workers=2, spacing=1.0, longest_spacing=LONGEST_SPACING_SECONDS, outages=(ApiUnavailable,)
         )
@@ -101,7 +95,6 @@ class CronJobRunTracker:
         for key in self._followed.pop(namespace, ()):
             self._outcome_recorder.forget(key)
         self._state_reader.watch(_watcher_key(namespace), ())
-        self._forbidden_namespaces.discard(namespace)
         self._queue.forget(namespace)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
@@ -112,9 +105,10 @@ class CronJobRunTracker:
 
     async def _update(self, namespace: str) -> float | None:
         """Bring the runs of a namespace's CronJobs up to date. Return the seconds until the next time, or None."""
-        cron_jobs = await self._list_cron_jobs(namespace)
-        if cron_jobs is None:
+        listed = await self._lister.fresh(namespace)
+        if listed.is_refused:
             return RELIST_SECONDS
+        cron_jobs = listed.waiting
 
         # A run's proofs are deleted for lack of Jobs, so the watches of those Jobs must be complete first.
         scopes_by_uid = {cron_job.template.owner.uid: self._job_scopes(cron_job) for cron_job in cron_jobs}
@@ -144,22 +138,6 @@ class CronJobRunTracker:
             return RELIST_SECONDS
         self.forget_namespace(namespace)
         return None
-
-    async def _list_cron_jobs(self, namespace: str) -> list[WaitingCronJob] | None:
-        """Return the CronJobs that have `wait-for` and a dated run, or None if the list is refused."""
-        try:
-            cron_jobs, _ = await self._api.snapshot(Scope("CronJob", namespace), WaitingCronJob.of)
-        except Forbidden as error:
-            if namespace not in self._forbidden_namespaces:
-                self._forbidden_namespaces.add(namespace)
-                log.warning(
-                    "%s, so the CronJobs of %s need their awaited Jobs to exist: apply Konductor's ClusterRole",
-                    error,
-                    namespace,
-                )
-            return None
-        self._forbidden_namespaces.discard(namespace)
-        return [cron_job for cron_job in cron_jobs if cron_job]
 
     def _job_scopes(self, cron_job: WaitingCronJob) -> set[ObjectRef]:
         """Return a selector of all Jobs for the CronJob's namespace, and for each that it awaits and may read."""

@@ -9,7 +9,7 @@ judged again when the list is done.
 
 A `JobSnapshot` has the known Jobs of one *target*: a Job's name or a label selector. *WaitRecords* remember Jobs after
 their deletion. A *revision* is one version of a workload's pod template, such as a ReplicaSet. A pod's *run* names one
-execution of a pipeline, such as tonight's date.
+execution of a pipeline, such as tonight's date. A Job is *due* if its CronJob's schedule has a time in that run.
 """
 
 from dataclasses import dataclass, field, replace
@@ -20,7 +20,8 @@ from konductor_core.conditions.wait_for import PodContext, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import now
 from konductor_core.controller.pods.waiting.wait_for.pod_records import PodRecords
 from konductor_core.pods.annotations import Annotation
-from konductor_core.values.selectors import is_selector
+from konductor_core.rules.wait_for.cron_jobs import JobOrigin
+from konductor_core.values.selectors import is_selector, selected_owner
 
 if TYPE_CHECKING:
     import asyncio
@@ -28,7 +29,9 @@ if TYPE_CHECKING:
 
     from konductor_core.conditions.wait_for import Unmet
     from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
+    from konductor_core.controller.pods.waiting.wait_for.cron_jobs import CronJobList, CronJobLister
     from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshot, JobSnapshotReader
+    from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Condition
     from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.rules.wait_for.dependents import JobListing
@@ -53,6 +56,8 @@ class _Confirmation:
     """For each condition that has been judged: a list with its `Unmet`, or an empty list if it is met."""
     requests: dict[Condition, asyncio.Future[JobSnapshot]] = field(default_factory=dict)
     """For each condition with a selector: the requested list of its Jobs."""
+    awaiting_due_jobs: set[Condition] = field(default_factory=set)
+    """The conditions whose requests include the list of CronJobs."""
     is_outdated: bool = False
     """True if an awaited object or a WaitRecord has changed since the confirmation began."""
 
@@ -63,6 +68,8 @@ class PodState:
 
     pod_records: PodRecords = field(default_factory=PodRecords)
     """What the WaitRecords say about the pod's Jobs."""
+    job_origin: JobOrigin | None = None
+    """What the pod's own Job says about due Jobs. It is read once, and only if a condition may await such Jobs."""
     is_new: bool = True
     """True if the next judgement must skip the watches: at the first judgement, and after an error."""
     confirmation: _Confirmation | None = None
@@ -79,11 +86,15 @@ class ConditionEvaluator:
 
     def __init__(
         self,
+        api: KubernetesClient,
         state_reader: ObservedStateReader,
         snapshot_reader: JobSnapshotReader,
+        cron_jobs: CronJobLister,
         judge_again: Callable[[ObjectRef, float], None],
     ) -> None:
+        self._api = api
         self._state_reader = state_reader
+        self._cron_jobs = cron_jobs
         self._snapshot_reader = snapshot_reader
         self._judge_again = judge_again
 
@@ -110,7 +121,9 @@ class ConditionEvaluator:
             job_snapshot = await self._snapshot_reader.watched(target, pod.requested.run)
             if job_snapshot.is_outdated:
                 self._judge_again(pod.key, job_snapshot.reuse_seconds_left)
-            unmet += self._judge_jobs(pod, state, condition, job_snapshot)
+            awaits_due_jobs = await self._awaits_due_jobs(pod, state, condition)
+            cron_jobs = await self._cron_jobs.recent(target.namespace) if awaits_due_jobs else None
+            unmet += self._judge_jobs(pod, state, condition, job_snapshot, cron_jobs)
         return unmet
 
     async def _from_api(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet] | None:
@@ -130,7 +143,8 @@ class ConditionEvaluator:
             return await self._from_api(pod, state, conditions)
 
         for condition, job_snapshot in job_snapshots.items():
-            confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot)
+            cron_jobs = job_snapshot.cron_jobs if condition in confirmation.awaiting_due_jobs else None
+            confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot, cron_jobs)
         unmet = [unmet for condition in conditions for unmet in confirmation.verdicts[condition]]
         if confirmation.is_outdated and unmet:
             # The change may have met a condition, and no further event need follow.
@@ -150,14 +164,27 @@ class ConditionEvaluator:
                 confirmation.verdicts[condition] = await self._judge_object(pod, condition, fresh=True)
             elif is_selector(target.name):
                 selectors[condition] = target
+                if await self._awaits_due_jobs(pod, state, condition):
+                    confirmation.awaiting_due_jobs.add(condition)
             else:
                 job_snapshot = await self._snapshot_reader.fresh(target, pod.requested.run)
-                confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot)
+                confirmation.verdicts[condition] = self._judge_jobs(pod, state, condition, job_snapshot, None)
         # Selectors come last, because a named Job may create the selected ones just before it completes.
         for condition, target in selectors.items():
-            confirmation.requests[condition] = self._snapshot_reader.request(target, pod.requested.run)
+            confirmation.requests[condition] = self._snapshot_reader.request(
+                target, pod.requested.run, with_cron_jobs=condition in confirmation.awaiting_due_jobs
+            )
             confirmation.requests[condition].add_done_callback(lambda _: self._judge_again(pod.key, 0.0))
         return confirmation
+
+    async def _awaits_due_jobs(self, pod: Pod, state: PodState, condition: Condition) -> bool:
+        """Return whether a condition also awaits the Jobs that are due, and not only those that exist."""
+        if condition.value or not is_selector(condition.name):
+            return False
+        if state.job_origin is None and pod.job and pod.requested.run:
+            job = await self._api.get(pod.key._replace(kind="Job", name=pod.job))
+            state.job_origin = JobOrigin.of(job, pod.job_uid)
+        return bool(selected_owner(condition.name) or (state.job_origin and state.job_origin.awaits_due_jobs))
 
     def _job_target(self, pod: Pod, condition: Condition) -> ObjectRef | None:
         """Return the Job or selector that a condition names. None for other kinds, or if the pod may not read it."""
@@ -175,9 +202,19 @@ class ConditionEvaluator:
             self._judge_again(pod.key, RETRY_SECONDS)
         return unmet_conditions([condition], home, pod.requested.run, observed_states)
 
-    def _judge_jobs(self, pod: Pod, state: PodState, condition: Condition, job_snapshot: JobSnapshot) -> list[Unmet]:
-        """Judge a condition on Jobs. Return a list with its `Unmet`, or an empty list."""
+    def _judge_jobs(
+        self, pod: Pod, state: PodState, condition: Condition, job_snapshot: JobSnapshot, cron_jobs: CronJobList | None
+    ) -> list[Unmet]:
+        """Judge a condition on Jobs. Return a list with its `Unmet`, or an empty list.
+
+        `cron_jobs` is None unless the condition awaits the due Jobs.
+        """
         pod_records = state.pod_records
+        expected = None
+        if cron_jobs:
+            own_cron_job = state.job_origin.cron_job if state.job_origin else ""
+            expected = cron_jobs.expected(job_snapshot.target, pod.requested.run, pod.key.namespace, own_cron_job)
+            self._judge_again(pod.key, cron_jobs.seconds_until_change(expected))
         own_job = job_snapshot.jobs.get(pod.job_uid)
         if job_snapshot.listing:
             state.listings[job_snapshot.target] = job_snapshot.listing
@@ -189,11 +226,12 @@ class ConditionEvaluator:
             proven=job_snapshot.proven(pod_records.proofs, pod.created_ms),
             own_attempt_group=own_job.attempt_group if own_job else "",
             namespace=pod.key.namespace,
+            expected=expected,
         )
         unmet, is_unverified = job_snapshot.judge(condition, pod.key.namespace, pod_context)
         if unmet and is_unverified:
             self._judge_again(pod.key, RETRY_SECONDS)
-        is_missing = unmet and not unmet[0].summary
+        is_missing = unmet and not unmet[0].summary and not expected
         if is_missing and condition in pod_records.passed_by_others:
             return [_explain_needed_again(unmet[0])]
         return unmet

@@ -13,7 +13,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.conditions.selections import KnownJob, is_of_run
+from konductor_core.conditions.selections import ANY_JOB, KnownJob, is_of_run
 from konductor_core.conditions.wait_for import PodContext, Unmet, deciding_state, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_RECHECK_SECONDS, JobCache, JobEntry, now
 from konductor_core.controller.work_queue import WorkQueue
@@ -22,11 +22,12 @@ from konductor_core.rules.wait_for.dependents import JobListing, has_ended_since
 from konductor_core.rules.wait_for.jobs import SeenJob, version_number
 from konductor_core.rules.wait_for.outcomes import JobOutcome, Proof
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.selectors import is_selector
+from konductor_core.values.selectors import is_selector, selected_owner
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
+    from konductor_core.controller.pods.waiting.wait_for.cron_jobs import CronJobList, CronJobLister
     from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
     from konductor_core.controller.watches.cluster_cache import ClusterCache
     from konductor_core.models import Condition
@@ -44,6 +45,8 @@ MIN_JOBS_FOR_REUSE: Final = 100
 
 _Selection = tuple[ObjectRef, str]
 """A target and a run."""
+_Batch = _Selection | str
+"""What one reading serves: a selection, or in a namespace all selections that need the CronJobs too."""
 
 
 @dataclass(slots=True)
@@ -59,6 +62,8 @@ class JobSnapshot:
     """The last states of the deleted Jobs."""
     listing: JobListing | None = None
     """The list from the API behind a fresh snapshot. None for a snapshot from the watches."""
+    cron_jobs: CronJobList | None = None
+    """The namespace's CronJobs, listed with the Jobs, if the request has asked for them."""
     is_outdated: bool = False
     """True if a Job of the namespace has changed since the snapshot was made."""
     _verdicts: dict[tuple[Condition, str, PodContext], tuple[list[Unmet], bool]] = field(default_factory=dict)
@@ -104,22 +109,28 @@ class JobSnapshot:
 class JobSnapshotReader:
     """Makes snapshots of Jobs, and shares them among pods. Its coroutines and futures raise `ApiError`."""
 
-    def __init__(self, cache: ClusterCache, api: KubernetesClient, jobs: JobCache, records: WaitRecordCache) -> None:
+    def __init__(
+        self,
+        cache: ClusterCache,
+        api: KubernetesClient,
+        jobs: JobCache,
+        records: WaitRecordCache,
+        cron_jobs: CronJobLister,
+    ) -> None:
         self._cache = cache
         self._api = api
         self._jobs = jobs
         self._records = records
+        self._cron_jobs = cron_jobs
         self._watched: dict[_Selection, tuple[int, JobSnapshot]] = {}
         """For each selection: its namespace's count of changes before the last snapshot, and that snapshot."""
         self._change_counts: defaultdict[str, int] = defaultdict(int)
         """How often the Jobs of each namespace have changed."""
-        self._requests: dict[_Selection, asyncio.Future[JobSnapshot]] = {}
+        self._requests: dict[_Batch, dict[_Selection, asyncio.Future[JobSnapshot]]] = {}
         """The requested fresh snapshots whose reading has not begun yet."""
-        self._served: set[_Selection] = set()
-        """The selections that the queue has served since the last sweep."""
-        self._queue: WorkQueue[_Selection] = WorkQueue(
-            self._serve, spacing=0.05, longest_spacing=0.2, group=lambda key: key[0].namespace
-        )
+        self._served: set[_Batch] = set()
+        """The batches that the queue has served since the last sweep."""
+        self._queue: WorkQueue[_Batch] = WorkQueue(self._serve, spacing=0.05, longest_spacing=0.2, group=_namespace_of)
         self.run = self._queue.run
         jobs.event_handlers.append(self._job_changed)
 
@@ -137,18 +148,57 @@ class JobSnapshotReader:
         self._watched[target, run] = changes, job_snapshot
         return job_snapshot
 
-    def request(self, target: ObjectRef, run: str) -> asyncio.Future[JobSnapshot]:
+    def request(self, target: ObjectRef, run: str, *, with_cron_jobs: bool = False) -> asyncio.Future[JobSnapshot]:
         """Return a future for the next fresh snapshot, which all callers share until its reading begins.
 
         A reading that is already under way is not shared, because it may predate the caller's Jobs.
         """
-        if (target, run) not in self._requests:
-            self._requests[target, run] = asyncio.get_running_loop().create_future()
-            self._queue.add((target, run))
-        return self._requests[target, run]
+        # The API can select neither the Jobs of one CronJob, nor the CronJobs whose Jobs have a label. So a hundred
+        # pods that each await another CronJob must share their lists of the whole namespace.
+        batch = target.namespace if with_cron_jobs or selected_owner(target.name) else (target, run)
+        requests = self._requests.setdefault(batch, {})
+        if (target, run) not in requests:
+            requests[target, run] = asyncio.get_running_loop().create_future()
+            self._queue.add(batch)
+        return requests[target, run]
 
     async def fresh(self, target: ObjectRef, run: str) -> JobSnapshot:
         """Return a snapshot from the API, which is not shared. The listed Jobs also go into the `JobCache`."""
+        (job_snapshot,) = await self._read(target.namespace, [(target, run)])
+        return job_snapshot
+
+    def sweep(self) -> None:
+        """Forget the cached snapshots, and the queue's backoff for batches without an open request.
+
+        The caller does this regularly, so that memory does not grow with every run that a pod has ever waited for.
+        """
+        self._watched.clear()
+        for batch in self._served - self._requests.keys():
+            self._queue.forget(batch)
+        self._served.clear()
+
+    async def _serve(self, batch: _Batch) -> None:
+        """Read the requested snapshots of a batch, and complete their futures in every case."""
+        if (requests := self._requests.pop(batch, None)) is None:
+            return
+        failure: Exception = ApiUnavailable("the list of Jobs was not finished in time")  # as by the queue's timeout
+        try:
+            cron_jobs = await self._cron_jobs.fresh(batch) if isinstance(batch, str) else None
+            job_snapshots = await self._read(_namespace_of(batch), requests)
+            for request, job_snapshot in zip(requests.values(), job_snapshots, strict=True):
+                job_snapshot.cron_jobs = cron_jobs
+                request.set_result(job_snapshot)
+        except Exception as error:  # noqa: BLE001 - each caller gets it, with its traceback
+            failure = error
+        finally:
+            for request in requests.values():
+                if not request.done():
+                    request.set_exception(failure)
+                    request.exception()  # else asyncio logs an error that no caller is left to read
+            self._served.add(batch)
+
+    async def _read(self, namespace: str, selections: Collection[_Selection]) -> list[JobSnapshot]:
+        """Return a fresh snapshot for each of a namespace's selections, from one list of Jobs."""
         began = now()
 
         def note(body: Json) -> tuple[str, bool]:
@@ -156,45 +206,23 @@ class JobSnapshotReader:
             self._jobs.note(seen, began)
             return seen.known.uid, seen.known.observed_state.is_deleting
 
-        uids_and_deleting, version = await self._api.snapshot(_scope(target), note)
+        names = {target.name for target, _ in selections}
+        name = names.pop() if len(names) == 1 else ANY_JOB
+        uids_and_deleting, version = await self._api.snapshot(_scope(namespace, name), note)
         is_deleting_by_uid = dict(uids_and_deleting)
-        job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
-        if any(outcome.job.observed_state.is_final for outcome in job_snapshot.outcomes):
-            # The snapshot relies on a deleted Job. But a newer attempt may have failed and been deleted since, and
+        job_snapshots = [await self._make_snapshot(*selection, is_deleting_by_uid) for selection in selections]
+        deleted_jobs = [outcome.job for job_snapshot in job_snapshots for outcome in job_snapshot.outcomes]
+        if any(job.observed_state.is_final for job in deleted_jobs):
+            # A snapshot relies on a deleted Job. But a newer attempt may have failed and been deleted since, and
             # another replica may have stored that outcome. Our watch of WaitRecords may lag, so read them from the API.
-            is_one_name = not is_selector(target.name) and not any(
-                outcome.job.cron_job for outcome in job_snapshot.outcomes
-            )
-            job_name = target.name if is_one_name else ""  # a CronJob's attempts have different names
-            await self._records.refresh_outcomes(target.namespace, job_name)
-            job_snapshot = await self._make_snapshot(target, run, is_deleting_by_uid)
+            # A CronJob's attempts have different names.
+            is_one_name = not is_selector(name) and not any(job.cron_job for job in deleted_jobs)
+            await self._records.refresh_outcomes(namespace, name if is_one_name else "")
+            job_snapshots = [await self._make_snapshot(*selection, is_deleting_by_uid) for selection in selections]
         living_uids = frozenset(uid for uid, is_terminating in is_deleting_by_uid.items() if not is_terminating)
-        job_snapshot.listing = JobListing(living_uids, version_number(version))
-        return job_snapshot
-
-    def sweep(self) -> None:
-        """Forget the cached snapshots, and the queue's backoff for selections without an open request.
-
-        The caller does this regularly, so that memory does not grow with every run that a pod has ever waited for.
-        """
-        self._watched.clear()
-        for selection in self._served - self._requests.keys():
-            self._queue.forget(selection)
-        self._served.clear()
-
-    async def _serve(self, selection: _Selection) -> None:
-        """Read a requested snapshot, and complete its future in every case."""
-        if (request := self._requests.pop(selection, None)) is None:
-            return
-        try:
-            request.set_result(await self.fresh(*selection))
-        except Exception as error:  # noqa: BLE001 - each caller gets it, with its traceback
-            request.set_exception(error)
-        finally:
-            if not request.done():  # the read was cancelled, as by the queue's timeout
-                request.set_exception(ApiUnavailable("the list of Jobs was not finished in time"))
-            request.exception()  # else asyncio logs an error that no caller is left to read
-            self._served.add(selection)
+        for job_snapshot in job_snapshots:
+            job_snapshot.listing = JobListing(living_uids, version_number(version))
+        return job_snapshots
 
     async def _make_snapshot(self, target: ObjectRef, run: str, listed: Mapping[str, bool] | None) -> JobSnapshot:
         """Make a snapshot from the `JobCache`.
@@ -239,9 +267,13 @@ class JobSnapshotReader:
         self._change_counts[namespace] += 1
 
 
-def _scope(target: ObjectRef) -> Scope:
-    """Return the scope that lists the Jobs of a name, or of a selector such as `[app=shop]`."""
-    if is_selector(target.name):
-        return Scope("Job", target.namespace, labels=target.name[1:-1])
+def _namespace_of(batch: _Batch) -> str:
+    return batch if isinstance(batch, str) else batch[0].namespace
+
+
+def _scope(namespace: str, name: str) -> Scope:
+    """Return the smallest scope that lists the Jobs of a name, or of a selector such as `[app=shop]`."""
+    if is_selector(name):
+        return Scope("Job", namespace, labels="" if selected_owner(name) else name[1:-1])
     # Unlike a get, a list has a resource version even if the Job is missing.
-    return Scope("Job", target.namespace, fields=f"metadata.name={target.name}")
+    return Scope("Job", namespace, fields=f"metadata.name={name}")

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.cron_job_runs import CronJobRunTracker
+from konductor_core.controller.pods.waiting.wait_for.cron_jobs import CronJobLister
 from konductor_core.controller.pods.waiting.wait_for.evaluator import RETRY_SECONDS, ConditionEvaluator, PodState
 from konductor_core.controller.pods.waiting.wait_for.job_snapshots import JobSnapshotReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobCache
@@ -94,13 +95,14 @@ class WaitForTracker:
         self._records = records = WaitRecordCache(api)
         self._record_resolver = RecordResolver(api, records)
         self._jobs = jobs = JobCache(cache, api, state_reader, records.table)
-        self._snapshot_reader = JobSnapshotReader(cache, api, jobs, records)
-        self._evaluator = ConditionEvaluator(state_reader, self._snapshot_reader, self._judge_again)
+        self._cron_jobs = cron_jobs = CronJobLister(api)
+        self._snapshot_reader = JobSnapshotReader(cache, api, jobs, records, cron_jobs)
+        self._evaluator = ConditionEvaluator(api, state_reader, self._snapshot_reader, cron_jobs, self._judge_again)
         self._outcome_recorder = OutcomeRecorder(
             cache, state_reader, recorder, jobs=jobs, snapshot_reader=self._snapshot_reader, records=records
         )
         self._cron_job_runs = CronJobRunTracker(
-            api, state_reader, recorder, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records
+            cron_jobs, state_reader, recorder, jobs=jobs, outcome_recorder=self._outcome_recorder, records=records
         )
         self._template_watcher = TemplateWatcher(
             cache,
@@ -141,6 +143,7 @@ class WaitForTracker:
                 await asyncio.sleep(SWEEP_INTERVAL_SECONDS)
                 self._jobs.sweep(self._outcome_recorder.unrecorded)
                 self._snapshot_reader.sweep()
+                self._cron_jobs.sweep()
 
     async def publish_notes(self) -> None:
         """Keep the notes for `koncli explain` in Redis until cancelled."""
