@@ -3,6 +3,8 @@
 import re
 from typing import Literal, NamedTuple
 
+from konductor_core.flows.reading.namespace_snapshots import named_object
+
 __all__ = ["How", "Use", "split_selector"]
 
 How = Literal["arrives", "waits", "follows", "holds", "opens", "unblocks", "belongs"]
@@ -25,6 +27,8 @@ class Use(NamedTuple):
 
 
 def split_selector(object_id: str) -> tuple[str, str] | None:
-    """Return `job` and `[a.io/stage=load]` for such a selector, and None for any other object."""
-    selector = re.fullmatch(r"((?:[^/]+/)?job)(\[.*)", object_id)
+    """Return `job` and `[a.io/stage=load]` for such a selector, `cronjob` and `load` for one by owner, else None."""
+    if named_object(object_id, ""):  # such as `barrier/cronjob/monday`
+        return None
+    selector = re.fullmatch(r"((?:[^/]+/)?(?:job(?=\[)|cronjob(?=/)))/?(.*)", object_id)
     return (selector[1], selector[2]) if selector else None

@@ -30,6 +30,7 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
 from konductor_core.values.names import unescaped
+from konductor_core.values.selectors import selector_in, selector_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -65,7 +66,7 @@ def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = 
     has_superseded = False
     pending = list(waits)
     for wait in pending:  # the list grows while the loop runs
-        if wait.startswith(("job/", "job[")):
+        if wait.startswith("job/") or selector_in(wait):
             for job, pods in _awaited_jobs(wait, find_jobs):
                 if is_job_superseded(job, pods):
                     has_superseded = True
@@ -83,16 +84,14 @@ def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = 
 
 
 def _awaited_jobs(wait: str, find_jobs: JobFinder) -> Sequence[tuple[Job, Sequence[Attempt]]]:
-    """Return the Jobs of `job/x` or `job[app=x]`. `job[app=x]/v2` selects only those of the run v2."""
-    if wait.startswith("job/"):
+    """Return the Jobs of `job/x`, `job[app=x]` or `cronjob/x`. `job[app=x]/v2` selects only those of the run v2."""
+    selector = selector_in(wait)
+    if not selector:
         return find_jobs(wait.removeprefix("job/"))
-    labels, _, escaped_run = wait.removeprefix("job[").partition("]")
-    run = unescaped(escaped_run.removeprefix("/"))
+    run = unescaped(wait.removeprefix(selector_text(selector)).removeprefix("/"))
     # A Job without known pods may be of this run. It cannot show as superseded, but it can have failed.
     return [
-        (job, pods)
-        for job, pods in find_jobs(f"[{labels}]")
-        if not pods or is_of_run(pods[0].run, run, is_selected=True)
+        (job, pods) for job, pods in find_jobs(selector) if not pods or is_of_run(pods[0].run, run, is_selected=True)
     ]
 
 

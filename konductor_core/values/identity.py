@@ -5,7 +5,7 @@ from typing import Final, NamedTuple, Self
 
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.values.names import join_key, unescaped
-from konductor_core.values.selectors import is_selector, selector_text
+from konductor_core.values.selectors import is_selector, selected_owner, selector_text
 
 __all__ = ["API_VERSION", "GROUP", "VERSION", "Kind", "ObjectRef"]
 
@@ -83,8 +83,15 @@ class ObjectRef(NamedTuple):
     def id(self) -> str:
         """The name within the namespace: `semaphore/x`, or `barrier/x/2026-12-17` for a key."""
         if is_selector(self.name):
-            return join_key(selector_text(self.name), self.key)
+            namespace, slash, _ = self.kind.rpartition("/")  # `explain` has kinds such as `team-b/Job`
+            return namespace + slash + join_key(selector_text(self.name), self.key)
         return f"{self.kind.lower()}/{self.target}"
+
+    @property
+    def as_written(self) -> Self:
+        """The reference for a text that shows kind and name apart. A selector by owner becomes its CronJob."""
+        owner = selected_owner(self.name)
+        return self._replace(kind=self.kind.removesuffix("Job") + "CronJob", name=owner) if owner else self
 
     @property
     def target(self) -> str:

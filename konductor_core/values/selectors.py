@@ -62,7 +62,8 @@ def owner_selector(cron_job: str) -> str:
 
 def selected_owner(name: str) -> str:
     """Return the CronJob of a selector by owner. Return "" for a selector by labels, or for a plain name."""
-    return equalities(name).get(_OWNER, "") if is_selector(name) else ""
+    start = f"[{_OWNER}="
+    return name[len(start) : -1] if name.startswith(start) else ""
 
 
 def selector_text(selector: str) -> str:
@@ -72,10 +73,14 @@ def selector_text(selector: str) -> str:
 
 
 def selector_in(text: str) -> str:
-    """Return the selector for which `selector_text` gives this text, or "" if the text names something else."""
+    """Return the selector for which `selector_text` gives this text, or "" if the text names something else.
+
+    A run may follow the selector, as in `cronjob/extract/2026-12-14`.
+    """
     if text.startswith("cronjob/"):
-        return owner_selector(text.removeprefix("cronjob/"))
-    return text.removeprefix("job") if text.startswith("job[") else ""
+        return owner_selector(text.split("/")[1])
+    labels, bracket, _ = text.removeprefix("job").partition("]")
+    return labels + bracket if text.startswith("job[") else ""
 
 
 def with_owner[T](labels: Mapping[str, T], cron_job: str) -> Mapping[str, T | str]:

@@ -16,18 +16,20 @@ from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, 
 from konductor_core.pods.annotations import SUPERSEDED
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
+from konductor_core.values.selectors import owner_selector, selector_text
 from tests.core.explain.live.given import check, gate
 from tests.core.explain.past.events import SECOND, on
 from tests.support.snapshots import NOW, barrier, listener
 
 START = NOW - 20 * SECOND
 SELECTORS = ["[stage=extract]", "[a.io/app=etl,a.io/stage=extract]"]
-NAMES = ["extract", *SELECTORS]
+BY_OWNER = owner_selector("extract")
+NAMES = ["extract", *SELECTORS, BY_OWNER]
 CRASH = Result("failed", 9)
 
 
 def target(name):
-    return f"job{name}" if name.startswith("[") else f"job/{name}"
+    return selector_text(name) if name.startswith("[") else f"job/{name}"
 
 
 def worker(job="extract", result=None, **more):
@@ -173,18 +175,18 @@ def test_each_known_job_of_a_selector_has_an_arrow_even_without_annotations():
     assert boxes(view).items() >= {"eu": "failed", "us": "failed"}.items()
 
 
-def test_a_selector_in_another_namespace_has_no_arrow_from_a_job_of_this_one():
-    name = SELECTORS[0]
-    report = waiter(name)._replace(awaits=(f"other/job{name}",))
+@pytest.mark.parametrize("name", [SELECTORS[0], BY_OWNER])
+def test_a_selector_in_another_namespace_has_no_arrow_from_a_job_of_this_one(name):
+    report = waiter(name)._replace(awaits=(f"other/{target(name)}",))
     view = shown({"e": worker(), "r": report}, waits(name, "failed", namespace="other"))
-    assert boxes(view) == {f"other/job{name}": "failed", "report": "waits"}
+    assert boxes(view) == {f"other/{target(name)}": "failed", "report": "waits"}
 
 
-@pytest.mark.parametrize("name", SELECTORS)
-def test_the_box_of_a_selector_shows_its_labels(name):
+@pytest.mark.parametrize("name", [*SELECTORS, BY_OWNER])
+def test_the_box_of_a_selector_shows_its_labels_or_its_cron_job(name):
     view = shown({"r": waiter(name)}, waits(name, "absent", jobs=()))
     (box,) = (box for box in view["drawing"].boxes if box.is_object)
-    assert box.lines() == ("job", name, "missing")
+    assert box.lines() == (("cronjob", "extract", "missing") if name == BY_OWNER else ("job", name, "missing"))
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -249,9 +251,8 @@ def test_selectors_that_begin_alike_are_different_links_of_the_grid(names):
     assert grid([barrier(name, 1, key="monday") for name in names], uses).stages == ["barrier/first", "barrier/second"]
 
 
-def two_runs(*, is_met=None):
+def two_runs(name=SELECTORS[0], *, is_met=None):
     """Return the pods of two runs whose reports wait for the same selector, and their waits."""
-    name = SELECTORS[0]
     pods = {}
     for run, result in (("monday", CRASH), ("tuesday", None)):
         pods[f"e-{run}"] = worker(f"extract-{run}", result, run=run)
@@ -264,8 +265,9 @@ def two_runs(*, is_met=None):
 
 
 @pytest.mark.parametrize("is_met", [None, True, False])
-def test_a_selector_leads_only_from_the_jobs_of_the_run_that_waits(is_met):
-    pods, gated = two_runs(is_met=is_met)
+@pytest.mark.parametrize("name", [SELECTORS[0], BY_OWNER])
+def test_a_selector_leads_only_from_the_jobs_of_the_run_that_waits(name, is_met):
+    pods, gated = two_runs(name, is_met=is_met)
     view = shown(pods, *gated)
     days = ("monday", "tuesday")
     linked = {(first, last) for first in days for last in days if leads(view, f"extract-{first}", f"report-{last}")}

@@ -40,7 +40,14 @@ def boxes(view):
     return {box.name: box.state for box in view["drawing"].boxes}
 
 
-@pytest.mark.parametrize("target, ending", [("job/import", ""), ("job[a=b,c=d/e]", ", until job/import had ended")])
+@pytest.mark.parametrize(
+    "target, ending",
+    [
+        ("job/import", ""),
+        ("job[a=b,c=d/e]", ", until job/import had ended"),
+        ("cronjob/import", ", until job/import had ended"),
+    ],
+)
 def test_the_job_that_ended_last_has_its_wait_its_work_and_the_critical_path(target, ending):
     view = shown({"i": pod("import", 0, 4), "r": pod("report", 4, 9, target, until=4, last="import")})
     assert view["taken"] == "9s"

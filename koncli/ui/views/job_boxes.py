@@ -16,6 +16,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 
 from koncli.ui.uses import Use
+from konductor_core.values.selectors import selector_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -33,7 +34,7 @@ def selections(object_id: str, jobs: Iterable[str], run: str) -> Iterator[Use]:
 
     Other objects get none. Nor does `team-b/job[app=etl]`: a Job of this namespace may have the same name.
     """
-    if object_id.startswith("job["):
+    if selector_in(object_id):
         yield from (Use(f"job/{job}", object_id, "belongs", run=run) for job in jobs if job)
 
 

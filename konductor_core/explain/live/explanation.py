@@ -59,6 +59,7 @@ __all__ = ["Explanation", "bare_name", "explain", "explain_idle", "explain_in", 
 _KIND_STARTS: Final = {"Job": "job", "Deployment": "deploy"}
 """The prefix that all spellings of a kind share: `deploy` for `deploy/web` and `deployments.apps/web`."""
 _SHORT_NAMES: Final = {
+    "cj": "cronjob",
     "sts": "statefulset",
     "ds": "daemonset",
     "rs": "replicaset",

@@ -23,7 +23,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.index_ranges import is_within, ranges_of, ranges_text
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
-from konductor_core.values.selectors import is_selector, selects
+from konductor_core.values.selectors import selector_in, selects
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -178,8 +178,8 @@ class FailedJobs:
         """Return the Jobs for which a Job has waited in vain. A Job of that name from another run is left out."""
         names = []
         for wait in job.expired_waits:
-            selector = wait.target.removeprefix("job")
-            names += self._selected(selector, wait.job, job) if is_selector(selector) else [awaited_job(wait.target)]
+            selector = selector_in(wait.target)
+            names += self._selected(selector, wait.job, job) if selector else [awaited_job(wait.target)]
         return [name for name in names if name and self.is_of_run(name, job.origin.run)]
 
     def _selected(self, selector: str, last_awaited: str, waiter: FailedJob) -> list[str]:
@@ -189,7 +189,7 @@ class FailedJobs:
         with suppress(ValueError):  # the selector is malformed: any pod may write an origin
             for name, failure in self.listed.items():
                 is_of_same_run = is_of_run(self._last_pod(name).origin.run, waiter.origin.run, is_selected=True)
-                if is_of_same_run and name != waiter.name and selects(selector, failure.labels):
+                if is_of_same_run and name != waiter.name and selects(selector, failure.labels, failure.cron_job):
                     names.add(name)
         return sorted(names)
 

@@ -29,7 +29,7 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import describe_process
-from konductor_core.values.selectors import is_selector
+from konductor_core.values.selectors import is_selector, selector_in
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -416,7 +416,7 @@ def failed_job(graph: WaitGraph, job: FailedJob) -> str:
         for wait in job.expired_waits:
             # For a selector such as `job[app=etl]`, `subject` names a selected Job that was unfinished or had failed.
             # If it names the selector instead, there was no such Job, so the pod has waited for more Jobs to exist.
-            lacked_jobs = is_selector(wait.subject.removeprefix("job"))
+            lacked_jobs = bool(selector_in(wait.subject))
             subjects.append(f"{wait.subject} (too few Jobs matched)" if lacked_jobs else wait.subject)
         verb = "was deleted" if job.origin.gone_ms and not listed else "has failed"
         return f"{who} {verb} in its wait for {named(subjects)}"

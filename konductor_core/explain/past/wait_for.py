@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from konductor_core.explain.past.activities import Activity, Trigger
 from konductor_core.flows.reading.namespace_snapshots import named_object
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.selectors import is_selector
+from konductor_core.values.selectors import is_selector, selector_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -51,14 +51,17 @@ def ref_of(target: str, namespace: str) -> ObjectRef:
     barrier/ready   → the reference of that Konductor object
     job/load        → kind `job`, name `load`
     job[app=etl]    → kind `job`, name `[app=etl]`
+    cronjob/load    → kind `job`, and the selector by owner as its name
     team-b/job/load → kind `team-b/job`, name `load`, in this namespace, where the wait graph keeps such waits too
     """
     konductor_object = named_object(target, namespace)
     if konductor_object and konductor_object.namespace == namespace:
         return konductor_object
-    kind, bracket, labels = target.partition("[")
-    if bracket:
-        return ObjectRef(kind, namespace, bracket + labels)
+    if selector := selector_in(target):
+        return ObjectRef("job", namespace, selector)
+    other_namespace, _, rest = target.partition("/")
+    if selector := selector_in(rest):
+        return ObjectRef(f"{other_namespace}/job", namespace, selector)
     kind, _, name = target.rpartition("/")
     return ObjectRef(kind, namespace, name)
 

@@ -58,6 +58,11 @@ def is_excused(attempt_cache, wait_for, run=""):
         (f"other/{SELECTOR}", "", {}, False),
         (f"{SELECTOR}=Finished", "", {}, False),
         ("job[example.com/step=build]", "", {}, False),
+        ("cronjob/deploy", "", {"cron_job": "deploy"}, True),
+        ("cronjob/deploy", "fix/a b]", {"cron_job": "deploy", "run": "fix/a b]"}, True),
+        ("cronjob/deploy", "v2", {"cron_job": "deploy", "run": "v1"}, False),
+        ("cronjob/deploy", "", {"cron_job": "deploy", "end": CRASHED}, False),
+        ("cronjob/deploy", "", {"cron_job": "build"}, False),
     ],
 )
 async def test_only_a_superseded_job_that_keeps_the_pod_waiting_excuses_it(

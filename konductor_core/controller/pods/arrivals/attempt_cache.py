@@ -135,7 +135,7 @@ class AttemptCache:
         jobs = [job for job in self.jobs.values() if job.namespace == namespace]
         jobs.sort(key=lambda job: (job.created_ms, not job.gone))
         if is_selector(name):
-            newest = {job.work: job for job in jobs if selects(name, job.labels)}
+            newest = {job.work: job for job in jobs if selects(name, job.labels, job.cron_job)}
         else:
             newest = {job.name: job for job in jobs if job.name == name}
         return [(job, self._pods_of(job.uid)) for job in newest.values()]

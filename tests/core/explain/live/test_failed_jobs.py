@@ -72,9 +72,10 @@ def test_a_timeout_that_needs_no_action_is_no_cause(origins):
     assert not overview(snapshot(*origins)).causes
 
 
-def test_a_selector_without_its_jobs_says_so():
-    (cause,) = overview(snapshot(timed_out("load", "job[a=b]"))).causes
-    assert cause.text.endswith("in its wait for job[a=b] (too few Jobs matched)")
+@pytest.mark.parametrize("target", ["job[a=b]", "cronjob/extract"])
+def test_a_selector_without_its_jobs_says_so(target):
+    (cause,) = overview(snapshot(timed_out("load", target))).causes
+    assert cause.text.endswith(f"in its wait for {target} (too few Jobs matched)")
 
 
 def test_the_rerun_of_an_earlier_night_says_that_it_may_overwrite_a_later_one():

@@ -109,9 +109,10 @@ def test_an_unrelated_job_may_have_waits_and_arrivals_of_its_own(fields, objects
         {"awaits": ("barrier/b",)},
         {"awaits": ("job/clean",)},
         {"awaits": ("job[stage=clean]",)},
+        {"awaits": ("cronjob/clean",)},
         awaiting("service/web", 5),
     ],
-    ids=["open barrier", "met barrier", "complete Job", "complete selector", "Service"],
+    ids=["open barrier", "met barrier", "complete Job", "complete selector", "complete CronJob", "Service"],
 )
 def test_the_last_job_belongs_to_the_pipeline_although_no_event_links_it(fields):
     pods = {"clean-1": pod("clean", 2, 4), "load-1": pod("load", 5, 11, **fields)}
