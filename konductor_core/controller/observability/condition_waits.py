@@ -58,7 +58,7 @@ def longest_waits(
         pod = pods[pod_ref]
         # An absent object has its own metric and alert.
         conditions = [unmet for unmet in waits.get(pod_ref, ()) if unmet.outlook != "absent"]
-        targets = [(unmet.check.ref, _state(unmet, chains)) for unmet in conditions]
+        targets = [(unmet.check.ref.as_written, _state(unmet, chains)) for unmet in conditions]
         if pod_ref in denied:
             targets += [(target, "failed") for target in denied[pod_ref] or [pod_ref]]
         for target, state in targets:

@@ -190,7 +190,8 @@ def _waits_for_missing_objects(graph: WaitGraph, notes: WaitNotes) -> dict[Objec
     excused_pods = {pod.name for pod in notes.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
     for wait in graph.waits():
         if wait.condition and wait.condition.outlook == "absent" and wait.pod not in excused_pods:
-            longest_waits[wait.ref] = max(longest_waits.get(wait.ref, 0.0), _seconds_waited(graph, wait))
+            ref = wait.ref.as_written
+            longest_waits[ref] = max(longest_waits.get(ref, 0.0), _seconds_waited(graph, wait))
     return longest_waits
 
 

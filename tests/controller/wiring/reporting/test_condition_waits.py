@@ -119,3 +119,13 @@ async def test_the_limit_of_series_keeps_the_failure(world, monkeypatch):
         await job(world, state, name=name)
         await starts(world, f"after-{name}", wait_for=f"job/{name}")
     assert states(replica) == {"b": "failed"}
+
+
+async def test_a_selector_by_owner_is_labelled_as_its_cron_job(world):
+    replica = await Replica(world).lead()
+    await job(world, "Failed", patch=owned_by("CronJob", "extract"))
+    await starts(world, wait_for="cronjob/extract:1, cronjob/load:1")
+    await world.wait(60)
+    series = [*samples(replica), *samples(replica, "konductor_undefined_wait_seconds")]
+    labels = [(sample.labels["kind"], sample.labels["name"]) for sample in series]
+    assert labels == [("CronJob", "extract"), ("CronJob", "load")]
