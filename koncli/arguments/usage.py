@@ -4,6 +4,7 @@ The *root options* are those of `koncli` itself, such as `-o` and `-n`. Every co
 stores them in `App.flags`. So `koncli -o json barrier status x` and `koncli barrier status x -o json` are the same.
 """
 
+from copy import copy
 from typing import Any, Final
 
 import click
@@ -73,11 +74,34 @@ ROOT_OPTIONS: Final = (
     ),
     _root_option("--no-color", is_flag=True, help="Print no colours, even on a terminal."),
 )
-"""The options that every command takes at any position. A later one wins."""
+"""The options that every command takes at any position."""
 
 
-class _WithHelp(click.Command):
-    """The help option of commands and groups."""
+class _BaseCommand(click.Command):
+    """What commands and groups share: the help option, and the refusal of an option with two values."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Refuse `--run a --run b`, of which click would drop the first value in silence."""
+        if not ctx.resilient_parsing:  # click sets that flag while a shell asks for completions
+            self._refuse_second_values(ctx, args)
+        return super().parse_args(ctx, args)
+
+    def _refuse_second_values(self, ctx: click.Context, args: list[str]) -> None:
+        options = [param for param in self.get_params(ctx) if isinstance(param, click.Option)]
+        single_options = [option for option in options if not (option.multiple or option.is_flag or option.count)]
+        parser = self.make_parser(ctx)
+        for option in single_options:
+            collecting_option = copy(option)
+            collecting_option.multiple = True
+            collecting_option.add_to_parser(parser, ctx)
+        values_by_name, _, _ = parser.parse_args(list(args))
+        # A command shares `ctx.meta` with its groups, so a root option is also compared across positions.
+        values_by_option = ctx.meta.setdefault(__name__, {})
+        for option in single_options:
+            values = values_by_option.setdefault(option, set())
+            values.update(values_by_name.get(option.name or "", ()))
+            if len(values) > 1:  # the error leaves the values out, because a URL may contain a password
+                ctx.fail(f"{max(option.opts, key=len)} takes one value, but was given several: keep only one")
 
     def get_help_option_names(self, ctx: click.Context) -> list[str]:
         """Return `-h` and `--help`, as in kubectl, unless the context has switched the help off."""
@@ -88,7 +112,7 @@ class _WithHelp(click.Command):
         return as_called(super().get_help(ctx))
 
 
-class Command(_WithHelp):
+class Command(_BaseCommand):
     """A command whose help shows an example."""
 
     def __init__(self, name: str, *, example: str = "", **attributes: Any) -> None:  # noqa: ANN401 - click's
@@ -97,7 +121,7 @@ class Command(_WithHelp):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Refuse the -h of `once run x psql -h db`: the help's exit code 0 would say that the command has run."""
-        if "-h" in args and not ctx.resilient_parsing:  # click sets that flag while a shell asks for completions
+        if "-h" in args and not ctx.resilient_parsing:
             values, _, given = self.make_parser(ctx).parse_args(list(args))
             command = values.get("command")
             has_command = isinstance(command, tuple) and bool(command)
@@ -128,7 +152,7 @@ class Command(_WithHelp):
         formatter.write_text(_ROOT_OPTIONS_HINT)
 
 
-class Group(_WithHelp, click.Group):
+class Group(_BaseCommand, click.Group):
     """A group of commands. If the user names no command, it prints its help and exits 64."""
 
     command_class = Command

@@ -24,9 +24,22 @@ def test_root_options_work_at_any_position(cli: Cli, position: int) -> None:
     assert cli.ok(*arguments, KONDUCTOR_NAMESPACE="other").out == "barrier/b\n"
 
 
-def test_a_later_option_wins(cli: Cli) -> None:
+@pytest.mark.parametrize(
+    "line, option",
+    [
+        ("rerun --run a --run b", "--run"),
+        ("-n a barrier status b --namespace=b", "--namespace"),
+        ("barrier wait b --timeout 1s --timeout 2s", "--timeout"),
+    ],
+)
+def test_an_option_with_two_values_is_refused(cli: Cli, line: str, option: str) -> None:
+    done = cli(*line.split())
+    assert (done.code, f"{option} takes one value" in done.err) == (64, True)
+
+
+def test_an_option_may_repeat_its_value(cli: Cli) -> None:
     cli.k.barrier("b").define(1)
-    assert cli.ok("-o", "json", "barrier", "-o", "yaml", "status", "b", "-o", "name").out == "barrier/b\n"
+    assert cli.ok("-o", "name", "-v", "barrier", "status", "b", "-oname", "--output=name", "-v").out == "barrier/b\n"
 
 
 def test_flags_come_before_variables_and_variables_before_the_file(cli: Cli) -> None:
