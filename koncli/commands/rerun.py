@@ -143,7 +143,7 @@ def rerun(
                     chosen_names = [job.name for job in chosen]
                     replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
                     replace.reopen(client, plan, timeout)
-                replace.create_jobs(api, saved, steps)
+                replace.create_jobs(api, saved, state.graph, steps)
             for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
                 saved.remove(job)
 

@@ -95,7 +95,12 @@ def cron_jobs_after(state: ClusterState, jobs: Sequence[PipelineJob], run: str) 
             times = _times_of(cron_job, _run_pattern(cron_job), run)
             if times and times[0] <= _now(state):
                 waiter = PipelineJob.scheduled(cron_job, times[0])
-                if any(waiter.comes_after(job) or not waiter.waits.isdisjoint(job.arrives) for job in jobs):
+                if any(
+                    waiter.selects_job(job)
+                    or job.name in waiter.awaited_jobs
+                    or not waiter.waits.isdisjoint(job.arrives)
+                    for job in jobs
+                ):
                     yield name
 
 

@@ -99,11 +99,13 @@ def _continuation(state: ClusterState, chosen: Sequence[PipelineJob], *, force: 
     begun = [job for job in created if not _still_waits(job)]
     while begun:
         waiter = begun.pop()
-        for start in [start for start in plan.start if not start.job.exists and waiter.comes_after(start.job)]:
-            plan.start.remove(start)
-            plan.left[start.job.name] = "was started by the interrupted rerun, and has been deleted since"
-            plan.done.append(start.job.name)
-            begun.append(start.job)
+        for node in sorted(state.graph.before[waiter.node]):
+            job = state.graph.jobs.get(node)
+            if job and not job.exists and starting.pop(job.name, None):
+                plan.left[job.name] = "was started by the interrupted rerun, and has been deleted since"
+                plan.done.append(job.name)
+                begun.append(job)
+    plan.start = [start for start in plan.start if start.job.name in starting]
     return plan
 
 

@@ -5,28 +5,26 @@ pods that have joined it. A *latch* is here a barrier, a wait group or a gate. A
 for each *key*, which is by default the run. A Job's *work* is the name that it shares with the Jobs that repeat it. It
 is *superseded* if the `onConflict` of a mutex has ended it in favour of another Job.
 
-The *seeds* are the chosen Jobs, the other Jobs of their holds, and the barriers of those holds. The method builds the
-graph of what comes before what, and repeats every node on a path from one seed to another. For example, `migrate` and
-`verify` share a hold, `migrate` arrives at `barrier/migrated`, and `verify` waits there. If `verify` has failed, both
-Jobs are repeated, and the barrier is reset so that `verify` waits for the new `migrate`.
+The *seeds* are the chosen Jobs, the other Jobs of their holds, and the barriers of those holds. The method repeats
+every node of the graph of waits that lies on a path from one seed to another. For example, `migrate` and `verify` share
+a hold, `migrate` arrives at `barrier/migrated`, and `verify` waits there. If `verify` has failed, both Jobs are
+repeated, and the barrier is reset so that `verify` waits for the new `migrate`.
 """
 
-from collections import defaultdict
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
-from koncli.rerun.jobs import last_attempt
+from koncli.rerun.graph import Graph, reachable
 from koncli.rerun.plan import ROLLBACK, Reset, has_succeeded, make_plan
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import is_gated, was_superseded
-from konductor_core.conditions.evaluate import references
 from konductor_core.errors import Denied, NotFound
 from konductor_core.explain.live.sentences import named
 from konductor_core.models import GateStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Sequence
 
     from koncli.rerun.holds import RunHold
     from koncli.rerun.jobs import PipelineJob
@@ -34,8 +32,6 @@ if TYPE_CHECKING:
     from koncli.rerun.state import ClusterState
     from konductor_core.models import Arrival, Member, Status
     from konductor_core.models.holds import HoldStep
-
-_LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
 
 
 def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan, *, force: bool) -> Plan:
@@ -48,20 +44,19 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     _check_not_superseded(state, seeds, holds)
 
     # Find what lies between the seeds, and make sure that all of it will run in its order.
-    graph = _Graph(state, seeds, holds)
-    jobs, latches = graph.repeated()
+    span = _Span(state, seeds, holds)
+    jobs, latches = span.repeated()
     if not jobs and not holds:
         hint = state.backfill_hint() or "apply the manifests as a new run"
         raise NotFound("no Job of this work is left to repeat", hint=f"nothing was changed; {hint}")
-    job_nodes = [job.ref("Job") for job in jobs]
-    repeated = {*latches, *graph.absent, *job_nodes}
+    repeated = {*latches, *span.absent, *(job.node for job in jobs)}
     for job in jobs:
         _check_repeatable(state, job, repeated)
         if force:
             continue
         # A Job that waits for nothing that is repeated would start at once, ahead of the earlier steps of its hold.
-        would_start_at_once = graph.before[job.ref("Job")].isdisjoint(repeated)
-        if would_start_at_once:
+        would_start_at_once = span.graph.before[job.node].isdisjoint(repeated)
+        if would_start_at_once and job.hold:
             job.added_waits = _predecessors(job, jobs, holds)
 
     # Plan the Jobs, name those that cannot be repeated because they are gone, and plan the resets.
@@ -69,17 +64,17 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     if plan.postponed:
         name = plan.postponed[0]
         raise Denied(f"job/{name} {plan.left[name]}", hint="nothing was changed; add --force to run them at once")
-    plan.gone = [step.job for step in graph.absent.values() if step.job]
+    plan.gone = [step.job for step in span.absent.values() if step.job]
     plan.left |= dict.fromkeys(plan.gone, "is gone: apply its manifest again")
     for ref in latches:
         if status := state.read(ref, ""):
-            _add_reset(plan, status, jobs, graph.absent.values())
+            _add_reset(plan, status, jobs, span.absent.values())
     return plan
 
 
 def repeated_jobs(state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan) -> list[PipelineJob]:
     """Return the Jobs that `plan_from_start` repeats, or leaves waiting, without its checks."""
-    jobs, _ = _Graph(state, *_seed_jobs_and_holds(state, chosen, usual)).repeated()
+    jobs, _ = _Span(state, *_seed_jobs_and_holds(state, chosen, usual)).repeated()
     return jobs
 
 
@@ -107,26 +102,17 @@ def _check_not_superseded(state: ClusterState, jobs: Sequence[PipelineJob], hold
         )
 
 
-class _Graph:
-    """The order among the Jobs and latches of the seeds' runs. An edge leads from a node to one that waits for it."""
+class _Span:
+    """Finds what lies between the seeds, in the part of the graph that has the last attempts of the seeds' runs."""
 
     def __init__(self, state: ClusterState, seeds: Sequence[PipelineJob], holds: Sequence[RunHold]) -> None:
         self._state = state
-        self.before: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        """For each Job or latch, the nodes that it waits for directly."""
-        self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        self._latches: set[ObjectRef] = set()
-        """The nodes that are latches, and can be reset."""
-        run_jobs = _jobs_of_runs(state, seeds, holds)
-        self._jobs = {job.ref("Job"): job for job in (*run_jobs, *seeds) if last_attempt(run_jobs, job) is job}
-        """The Job of each node that is one. Of several attempts at the same work, only the last is a node."""
-        for node, job in self._jobs.items():
-            self._add_edges(node, job)
-
-        self._seeds = {last_attempt(run_jobs, job).ref("Job") for job in seeds}
+        jobs = [job for job in _jobs_of_runs(state, seeds, holds) if state.graph.last_attempt(job) is job]
+        self.graph = Graph(state.namespace, state.read, jobs)
+        self._seeds = {state.graph.last_attempt(job).node for job in seeds}
         hold_barriers = {job.hold for job in seeds if job.hold} | {hold.barrier for hold in holds}
         # The barrier of a hold has the run in place of a key, even if the barrier is not keyed.
-        self._seeds |= {self._add_node(barrier.parent, run=barrier.key) for barrier in hold_barriers}
+        self._seeds |= {self.graph.add_object(barrier.parent, run=barrier.key) for barrier in hold_barriers}
 
         self.absent: dict[ObjectRef, HoldStep] = {}
         """The steps of holds that no known Job does: deleted Jobs, and pods without a Job."""
@@ -140,68 +126,23 @@ class _Graph:
 
         A reset barrier or wait group needs all its arrivals again, so all Jobs that arrive there are repeated, too.
         """
+        graph = self.graph
         nodes = set(self._seeds)
         former_size = 0
         while len(nodes) != former_size:  # an added Job can put further nodes between two others
             former_size = len(nodes)
             # What comes both after one of the nodes and before one lies between them.
-            later_nodes = _reachable(nodes, self._after)
-            earlier_nodes = _reachable(nodes, self.before)
-            nodes = later_nodes & earlier_nodes
-            for latch in nodes & self._latches:
+            nodes = reachable(nodes, graph.after) & reachable(nodes, graph.before)
+            for latch in nodes & graph.latches:
                 if latch.kind != Kind.GATE:
-                    nodes |= self.before[latch]
-        jobs = [job for node, job in self._jobs.items() if node in nodes]
-        latches = self._in_order(nodes & self._latches)
-        return jobs, latches
-
-    def _in_order(self, latches: Iterable[ObjectRef]) -> list[ObjectRef]:
-        """Sort each latch after those that it depends on. A gate that is reset before them opens again at once."""
-        # A latch has more nodes before it than any latch that it depends on.
-        return sorted(latches, key=lambda latch: (len(_reachable([latch], self.before)), latch))
-
-    def _add_edges(self, node: ObjectRef, job: PipelineJob) -> None:
-        """Put a Job's node after what the Job waits for, and before the latches that it arrives at or adds to."""
-        for ref in job.waits:
-            awaited_object = self._add_node(ref, job.run)
-            self._link(awaited_object, node)
-        for name in job.awaited_jobs:
-            awaited_job = node._replace(name=name)
-            self._link(awaited_job, node)
-        for ref in job.arrives | job.adds:
-            latch = self._add_node(ref, job.run)
-            self._link(node, latch)
-
-    def _link(self, first: ObjectRef, second: ObjectRef) -> None:
-        self._after[first].add(second)
-        self.before[second].add(first)
-
-    def _add_node(self, ref: ObjectRef, run: str) -> ObjectRef:
-        """Return the node of an object that a pod of `run` names: in the run `monday`, a keyed latch gets that key.
-
-        A latch is also added to `_latches`, and a gate gets an edge from each object that its conditions name.
-        """
-        is_own_latch = ref.kind in _LATCHES and ref.namespace == self._state.namespace
-        if not is_own_latch:
-            return ref
-        parent = self._state.read(ref.parent, "")  # the latch as a whole, without a key
-        is_keyed = parent is not None and parent.spec.keyed
-        ref = ref.in_run(run, is_keyed=is_keyed)
-        # Without a key, the name of a keyed latch stands for all its keys. It is left out, or all would be reset.
-        means_all_keys = is_keyed and not ref.key
-        if means_all_keys or ref in self._latches:
-            return ref
-        self._latches.add(ref)
-        if isinstance(parent, GateStatus):
-            gate_spec = parent.spec.of_key(ref.key)
-            for named_ref in references(gate_spec, ref.namespace):
-                named_node = self._add_node(named_ref, ref.key or run)  # a gate passes its key to its conditions
-                self._link(named_node, ref)
-        return ref
+                    nodes |= graph.before[latch]
+        # A gate that is reset before the latches that it depends on opens again at once. It has more nodes before it.
+        latches = sorted(nodes & graph.latches, key=lambda latch: (len(reachable([latch], graph.before)), latch))
+        return [job for node, job in graph.jobs.items() if node in nodes], latches
 
     def _add_absent_steps(self, hold: RunHold) -> None:
         """Add the steps of a hold that have no manifest here. Only their arrivals show which latches follow them."""
-        works = {job.work for job in self._jobs.values()}
+        works = {job.work for job in self.graph.jobs.values()}
         for step in hold.record.steps:
             if not step.name or step.name in works:
                 continue
@@ -210,22 +151,22 @@ class _Graph:
             self.absent[node] = step
             # The step may have arrived at a latch of its run that no known Job names.
             for status in self._state.latches_of(hold.record.run):
-                self._add_node(status.ref, hold.record.run)
-            for latch in self._latches:
+                self.graph.add_object(status.ref, hold.record.run)
+            for latch in self.graph.latches:
                 arrivals = arrivals_of(self._state.read(latch, ""))
                 if any(_is_of_step(arrival, step) for arrival in arrivals):
-                    self._link(node, latch)
+                    self.graph.link(node, latch)
             self._seeds.add(node)
 
     def _add_possible_waits(self) -> None:
         """Make seeds of the latches that follow a seed, directly or through gates: an absent step may wait for any."""
+        graph, seeds = self.graph, self._seeds
         for status in self._state.latches_of(""):
             if isinstance(status, GateStatus):
-                self._add_node(status.ref, "")
-        edges_to_latches: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
-        for node, later_nodes in self._after.items():
-            edges_to_latches[node] = later_nodes & self._latches
-        self._seeds = _reachable(self._seeds, edges_to_latches)
+                graph.add_object(status.ref, "")
+        self._seeds |= graph.latches & reachable(
+            seeds, graph.after, lambda node: node in seeds or node in graph.latches
+        )
 
 
 def _jobs_of_runs(state: ClusterState, seeds: Sequence[PipelineJob], holds: Sequence[RunHold]) -> list[PipelineJob]:
@@ -255,17 +196,6 @@ def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[
     refs_without_key = [ref for ref in (*job.arrives, job.hold) if ref and not ref.key]
     statuses = [state.read(ref, "") for ref in refs_without_key]
     return any(status and job.ended_ms < state.history(status).epoch_ms for status in statuses)
-
-
-def _reachable(starts: Iterable[ObjectRef], edges: Mapping[ObjectRef, set[ObjectRef]]) -> set[ObjectRef]:
-    """Return the nodes `starts`, and all nodes to which a path of `edges` leads from one of them."""
-    reached = set(starts)
-    pending = list(reached)
-    while pending:
-        new_nodes = edges[pending.pop()] - reached
-        reached |= new_nodes
-        pending += new_nodes
-    return reached
 
 
 def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:

@@ -11,6 +11,7 @@ group when it is counted there. A *keyed* object has an independent copy for eac
 
 from copy import deepcopy
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.check.commands import steps_of
@@ -37,10 +38,10 @@ from konductor_core.values.kube_objects import (
     job_labels,
     moment_ms,
 )
-from konductor_core.values.selectors import selects
+from konductor_core.values.selectors import selects, with_owner
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from konductor_core.models import Condition, Failure
     from konductor_core.values.identity import ObjectRef
@@ -159,27 +160,22 @@ class PipelineJob(KubeJob):
             if condition.value is None:
                 self.annotated_waits.add(ref)
 
-    @property
-    def has_selector(self) -> bool:
-        """Whether its `wait-for` selects Jobs by their labels."""
-        return any(isinstance(condition, JobSelector) for condition in self.job_conditions)
+    @cached_property
+    def node(self) -> ObjectRef:
+        """The reference that stands for the Job in the graph of waits."""
+        return self.ref("Job")
 
-    def has_selector_for(self, job: PipelineJob, *states: str) -> bool:
-        """Return whether a selector of its `wait-for` waits for another Job to be in one of these states."""
+    @cached_property
+    def selectable_labels(self) -> Mapping[str, object]:
+        """All that a selector can ask of the Job: its labels, and its CronJob."""
+        return with_owner(self.own_labels, cron_job_of(self.metadata))
+
+    def selects_job(self, job: PipelineJob) -> bool:
+        """Return whether a selector of its `wait-for` matches another Job."""
         if job is self or not is_of_run(job.run, self.run, is_selected=True):
             return False
         selectors = (condition for condition in self.job_conditions if isinstance(condition, JobSelector))
-        return any(selector.wanted in states and selects(selector.name, job.own_labels) for selector in selectors)
-
-    def comes_after(self, job: PipelineJob) -> bool:
-        """Return whether its `wait-for` names or selects another Job, and needs that Job to succeed or to end."""
-        names = (condition.name for condition in self.job_conditions)
-        return job is not self and (job.name in names or self.has_selector_for(job, "Complete", FINISHED))
-
-    def resolve_selectors(self, jobs: Iterable[PipelineJob]) -> None:
-        """Add those of the Jobs whose success its selectors need to its `awaited_jobs`."""
-        if self.has_selector:
-            self.awaited_jobs |= {job.name for job in jobs if self.has_selector_for(job, "Complete")}
+        return any(selects(selector.name, job.selectable_labels) for selector in selectors)
 
     @classmethod
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:
@@ -212,7 +208,7 @@ class PipelineJob(KubeJob):
         """The creation of the Job, or of the first one that reruns have replaced by it."""
         return moment_ms(self.annotations.get(FIRST_CREATED)) or self.created_ms
 
-    @property
+    @cached_property
     def adds(self) -> set[ObjectRef]:
         """The wait groups to which its commands add members."""
         containers = (*self.template.init_containers, *self.template.app_containers)
@@ -306,24 +302,6 @@ class PipelineJob(KubeJob):
         if moment := time_of(self.work, cron_job_of(self.metadata)):
             annotations |= {SCHEDULED: moment.isoformat(), BY_HAND: "manual"}
         return annotations
-
-
-def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]:
-    """Return those of the Jobs that do the same work as this one, in the same run."""
-    return [other for other in jobs if (other.work, other.run) == (job.work, job.run)]
-
-
-def last_attempt(jobs: Iterable[PipelineJob], job: PipelineJob) -> PipelineJob:
-    """Return the Job that stands for the work of this one now."""
-    return max([job, *attempts(jobs, job)], key=_rank)
-
-
-def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
-    """Return the sort key of the attempts at one work. The highest is one that has not ended, or else the newest.
-
-    Of attempts that were created in the same second, one that exists and has not failed is higher.
-    """
-    return job.is_active, job.created_ms, not job.is_due, job.name
 
 
 def trial_pod(manifest: Json, cron_job: Json | None, index: int) -> Json:

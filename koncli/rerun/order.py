@@ -11,18 +11,24 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
+    from koncli.rerun.graph import Graph
     from koncli.rerun.jobs import PipelineJob
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["creation_order"]
 
 
-def creation_order(jobs: Sequence[PipelineJob]) -> list[int]:
+def creation_order(graph: Graph, jobs: Sequence[PipelineJob]) -> list[int]:
     """Return the positions of the Jobs in the order of their creation. Within a round, the given order stays."""
-    awaited = _awaited_positions(jobs)
-    predecessors = [own | arriving for own, arriving in zip(awaited, _arriving_positions(jobs), strict=True)]
+    position_by_node = {job.node: position for position, job in enumerate(jobs)}
+
+    def positions_of(nodes: Iterable[ObjectRef]) -> set[int]:
+        return {position_by_node[node] for node in nodes if node in position_by_node}
+
+    awaited = [positions_of(graph.before[job.node]) for job in jobs]  # by `wait-for` alone
+    predecessors = [positions_of(graph.behind(job, lambda _: True)) for job in jobs]
     successors = defaultdict(list)
     for position, own in enumerate(predecessors):
         for predecessor in own:
@@ -46,29 +52,3 @@ def creation_order(jobs: Sequence[PipelineJob]) -> list[int]:
                     freed.add(successor)
         ready = freed
     return order
-
-
-def _awaited_positions(jobs: Sequence[PipelineJob]) -> list[set[int]]:
-    """Return, for each Job, the positions of those that its `wait-for` names or selects."""
-    position_by_name = {job.name: position for position, job in enumerate(jobs)}
-    awaited = []
-    for job in jobs:
-        if job.has_selector:
-            candidates = list(range(len(jobs)))
-        else:
-            names = (condition.name for condition in job.job_conditions)
-            candidates = [position_by_name[name] for name in names if name in position_by_name]
-        awaited.append({position for position in candidates if job.comes_after(jobs[position])})
-    return awaited
-
-
-def _arriving_positions(jobs: Sequence[PipelineJob]) -> list[set[int]]:
-    """Return, for each Job, the positions of the others that arrive where it waits."""
-    arriving_at: defaultdict[ObjectRef, list[int]] = defaultdict(list)
-    for position, job in enumerate(jobs):
-        for ref in job.arrives:
-            arriving_at[ref].append(position)
-    return [
-        {other for ref in job.waits for other in arriving_at[ref] if other != position}
-        for position, job in enumerate(jobs)
-    ]

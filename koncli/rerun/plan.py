@@ -1,9 +1,9 @@
 """Answers what a rerun must start and reopen to repair some failed Jobs. Does no I/O of its own.
 
 The caller has *chosen* the Jobs. Their *victims* are the Jobs that have failed only because they waited for them. The
-method is a fixed point: add the closed objects at which the Jobs arrive, the gates that depend on those, and the Jobs
-that wait for any of them, until nothing is added. Then each Job is started, or is left alone with a reason. `preflight`
-later tries the plan on the API server.
+method follows the graph of waits: to the closed objects at which the Jobs arrive, the gates that depend on those, and
+the Jobs that wait for any of them. Then each Job is started, or is left alone with a reason. `preflight` later
+tries the plan on the API server.
 
 For example, `extract` fails, so `barrier/extracted` fails, and so does `load`, which waits there. The plan for
 `extract` reopens the barrier, and starts both Jobs.
@@ -16,27 +16,28 @@ An *object* is a resource of Konductor, such as a barrier. It is *closed* while 
 *arrives* at a barrier or wait group when it is counted there. A *keyed* object has an independent copy for each *key*.
 """
 
+from collections import deque
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
-from koncli.rerun.jobs import last_attempt
 from koncli.rerun.victims import failed_behind, failed_in_wait, verdict_on, was_superseded
 from koncli.rerun.wait_for import futile_waits, refuse_early_start
 from konductor_core.errors import Denied, KonductorError
 from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.rules.schedules import SCHEDULED
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.index_ranges import ranges_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from koncli.rerun.graph import Graph
     from koncli.rerun.holds import Restart
     from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.victims import History
     from konductor_core.models import Status
+    from konductor_core.values.identity import ObjectRef
 
 _SUPERSEDED: Final = "was superseded, as the onConflict of its mutex asks"
 ROLLBACK: Final = "work that another run has overtaken cannot run again; to roll back to it, create it as a new run"
@@ -51,8 +52,8 @@ class Namespace(Protocol):
         """All Jobs by name."""
 
     @property
-    def gates(self) -> Sequence[GateStatus]:
-        """The gates that are not open."""
+    def graph(self) -> Graph:
+        """The waits among all Jobs, and all gates."""
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
         """Return the object that a pod of a run means by a name, if it exists. The run is the default key."""
@@ -145,7 +146,7 @@ class Plan:
         It is dropped if the plan starts a chosen Job or restarts a lock of `hold-until`. Otherwise it stays, and the
         warning that only repeats its hint is dropped.
         """
-        if self.restart or any(job.name in self.starting for job in chosen):
+        if self.restart or not self.starting.keys().isdisjoint(job.name for job in chosen):
             self.refusal = None
         elif self.refusal:
             self.warnings = [warning for warning in self.warnings if warning != self.refusal.hint]
@@ -179,9 +180,10 @@ def make_plan(
     statuses |= {status.ref: status for status in objects if status.ref not in staying_closed}
 
     # Start or leave each Job, and collect the objects that the Jobs which go on will wait for.
+    chosen_names = {job.name for job in chosen}
     for job in jobs.values():
         arrivals = JobArrivals(job, _read_all(namespace, job.arrives, job.run))
-        is_chosen = any(job is named for named in chosen)
+        is_chosen = job.name in chosen_names
         must_repeat = from_start and is_chosen and not job.is_active
         why_not = "" if must_repeat else _why_not(namespace, job, arrivals)
         if why_not:
@@ -203,7 +205,7 @@ def make_plan(
     if not force:
         _respect_forbid(namespace, plan)
         refuse_early_start(namespace.jobs, plan.starting)
-    plan.warnings += futile_waits(namespace.jobs, plan.starting)
+    plan.warnings += futile_waits(namespace.graph, plan.starting)
     _note_failures(plan, statuses.values(), jobs)
     # A chosen Job is *stranded* if its work is undone and koncli cannot repeat it, as with the Job of a JobSet.
     if stranded := [job.name for job in chosen if job.name in plan.left and _needs_others(namespace, job)]:
@@ -241,22 +243,32 @@ def _with_victims(
     """Return the Jobs with all Jobs that they hold up, directly or not, and the closed objects in between."""
     jobs = {job.name: job for job in chosen}
     runs = {job.run for job in chosen if job.run}
-    candidates = [job for job in namespace.jobs.values() if not runs or not job.run or job.run in runs]
     closed: dict[ObjectRef, Status] = {}
-    while True:
-        size_before = len(jobs) + len(closed)
-        # Add the closed objects at which the Jobs arrive, and the gates with an unmet condition on any of them.
-        for job in jobs.values():
-            targets = _read_with_unused_keys(namespace, job.arrives, job.run).values()
-            closed |= {status.ref: status for status in targets if status.phase not in {"Open", "Done"}}
-        causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
-        closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
-        # Add the Jobs that wait for these objects, and those whose `wait-for` waits for the Jobs.
-        jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
-        jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_behind(namespace, job, jobs)}
-        if size_before == len(jobs) + len(closed):  # this round has added nothing
-            # An unused key has only connected the Jobs. It has no state that the rerun could repair.
-            return jobs, {ref: status for ref, status in closed.items() if namespace.read(ref, "")}
+    graph = namespace.graph
+    pending = deque(job.node for job in chosen)
+    while pending:
+        cause = pending.popleft()
+        for node in sorted(graph.after[cause]):
+            job = graph.jobs.get(node)
+            if job is None:
+                status = _read_even_if_unused(namespace, node, "") if node in graph.latches else None
+                if status and node not in closed and _is_closed_by(status, cause):
+                    closed[node] = status
+                    pending.append(node)
+            elif job.name not in jobs and (not runs or not job.run or job.run in runs):
+                is_victim = _is_held_up(namespace, job, closed) or _is_behind(namespace, job, graph.jobs.get(cause))
+                if is_victim:
+                    jobs[job.name] = job
+                    pending.append(node)
+    # An unused key has only connected the Jobs. It has no state that the rerun could repair.
+    return jobs, {ref: status for ref, status in closed.items() if namespace.read(ref, "")}
+
+
+def _is_closed_by(status: Status, cause: ObjectRef) -> bool:
+    """Return whether an object is closed, and, if it is a gate, whether its condition on `cause` is unmet."""
+    if status.phase in {"Open", "Done"}:
+        return False
+    return not isinstance(status, GateStatus) or any(row.ref == cause for row in unmet(status))
 
 
 def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
@@ -294,14 +306,14 @@ def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[Objec
     return any(failed_in_wait(job, wait, namespace.history(status)) for wait, status in waits.items())
 
 
-def _is_behind(namespace: Namespace, job: PipelineJob, jobs: Mapping[str, PipelineJob]) -> bool:
-    """Return whether a Job's `wait-for` waits for one of these Jobs, or the Job has failed in that wait."""
-    if job.outcome == "Complete":
+def _is_behind(namespace: Namespace, job: PipelineJob, awaited: PipelineJob | None) -> bool:
+    """Return whether a Job's `wait-for` waits for the success of another Job, or the Job has failed in that wait."""
+    if job.outcome == "Complete" or not awaited or awaited.name not in job.awaited_jobs:
         return False
-    unmet_jobs = [jobs[name] for name in job.awaited_jobs & jobs.keys() if not has_succeeded(namespace, jobs[name])]
-    if job.is_active or job.deleted_ms is not None:  # not ended, or deleted by an interrupted rerun to be repeated
-        return bool(unmet_jobs)
-    return any(failed_behind(job, awaited) for awaited in unmet_jobs)
+    if has_succeeded(namespace, awaited):
+        return False
+    # A Job with `deleted_ms` was deleted by an interrupted rerun, to be repeated.
+    return job.is_active or job.deleted_ms is not None or failed_behind(job, awaited)
 
 
 def has_succeeded(namespace: Namespace, job: PipelineJob) -> bool:
@@ -312,7 +324,7 @@ def has_succeeded(namespace: Namespace, job: PipelineJob) -> bool:
 
 def _needs_others(namespace: Namespace, job: PipelineJob) -> bool:
     """Return whether a Job's work is undone, and only its manager, such as a JobSet, or its manifest can repeat it."""
-    if last_attempt(namespace.jobs.values(), job) is not job:  # another Job has repeated it
+    if namespace.graph.last_attempt(job) is not job:  # another Job has repeated it
         return False
     if job.outcome == "Complete":
         return not has_succeeded(namespace, job)
@@ -329,7 +341,7 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
         return f"has failed, and belongs to {manager}: run that again"
     if verdict == "superseded":
         return _SUPERSEDED
-    last = last_attempt(namespace.jobs.values(), job)
+    last = namespace.graph.last_attempt(job)
     if last is not job:
         return f"was repeated by job/{last.name}"
     if arrivals.is_done():
@@ -375,21 +387,20 @@ def _read_all(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> di
     return {ref: status for ref in sorted(refs) if (status := namespace.read(ref, run))}
 
 
-def _read_with_unused_keys(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> dict[ObjectRef, Status]:
-    """Return what `_read_all` does, and a closed stand-in for each key that nothing has used yet.
+def _read_even_if_unused(namespace: Namespace, ref: ObjectRef, run: str) -> Status | None:
+    """Return the object that a pod of a run means by a name, or a closed stand-in for a key that nothing has used yet.
 
     `wait-for` creates no key. So a Job can have timed out at one whose first participant still waits itself.
     """
-    statuses = _read_all(namespace, refs, run)
-    for ref in sorted(set(refs) - statuses.keys()):
-        parent = namespace.read(ref.parent, "")
-        key = ref.in_run(run).key
-        if parent and parent.spec.keyed and key:
-            statuses[ref] = replace(parent, key=key, created_ms=parent.now_ms)  # as if it were first used now
-    return statuses
+    status = namespace.read(ref, run)
+    parent = namespace.read(ref.parent, "")
+    key = ref.in_run(run).key
+    if not status and parent and parent.spec.keyed and key:
+        return replace(parent, key=key, created_ms=parent.now_ms)  # as if it were first used now
+    return status
 
 
 def _waits_among(namespace: Namespace, job: PipelineJob, refs: Collection[ObjectRef]) -> dict[ObjectRef, Status]:
     """Return the objects among `refs` that a Job waits for, by the names that the Job has for them."""
-    statuses = _read_with_unused_keys(namespace, job.waits, job.run)
-    return {wait: status for wait, status in statuses.items() if status.ref in refs}
+    statuses = {wait: _read_even_if_unused(namespace, wait, job.run) for wait in sorted(job.waits)}
+    return {wait: status for wait, status in statuses.items() if status and status.ref in refs}

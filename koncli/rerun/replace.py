@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.graph import Graph
     from koncli.rerun.plan import Plan
     from koncli.rerun.preflight import Replacement
     from koncli.rerun.saved import SavedJobs
@@ -97,11 +98,11 @@ def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
         client.driver.run(start_again(keys_of(hold.lock), hold.record.holder, anew=anew))
 
 
-def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement]) -> None:
+def create_jobs(api: KubernetesApi, saved: SavedJobs, graph: Graph, steps: Sequence[Replacement]) -> None:
     """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
     # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
     steps = sorted(steps, key=lambda step: not step.job.uid)
-    steps = [steps[position] for position in creation_order([step.job for step in steps])]
+    steps = [steps[position] for position in creation_order(graph, [step.job for step in steps])]
     uids = []
     for step in steps:
         with _naming_refusal(step, "cannot be created"):

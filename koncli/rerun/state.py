@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
 from koncli.rerun.cron import check_scheduled
+from koncli.rerun.graph import Graph
 from koncli.rerun.holds import RunHold
-from koncli.rerun.jobs import PipelineJob, attempts, time_of
+from koncli.rerun.jobs import PipelineJob, time_of
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mean, quoted
@@ -71,7 +72,6 @@ class ClusterState:
         self._statuses: dict[ObjectRef, Status | None] = {}
         self._histories: dict[ObjectRef, History] = {}
         self.now_ms = snapshot.notes.now_ms
-        self.gates = [status for status in self._listed if isinstance(status, GateStatus) and status.phase != "Open"]
         # The keyed latches themselves, without their copies. `kind.opens` is true for the kinds of latches.
         self._keyed = [
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key
@@ -93,16 +93,16 @@ class ClusterState:
                     self._add_deleted(failure)
         for pod in snapshot.notes.gated:
             self._add_deleted_before(pod)
-        for job in self.jobs.values():
-            job.resolve_selectors(self.jobs.values())
+        self.graph = Graph(self.namespace, self.read, self.jobs.values())
+        for status in self._listed:
+            if isinstance(status, GateStatus):  # a failed gate is repaired even if no Job waits for it
+                self.graph.add_object(status.ref, "")
         self._add_unmet_conditions(snapshot.origins.values())
 
     def add(self, job: PipelineJob) -> None:
         """Add a Job that is yet to be made from its CronJob."""
         self.jobs[job.name] = job
-        job.resolve_selectors(self.jobs.values())
-        for other in self.jobs.values():
-            other.resolve_selectors([job])
+        self.graph.add(job)
 
     def read(self, ref: ObjectRef, run: str) -> Status | None:
         """Return the object that a pod of a run means by a name, or None.
@@ -200,7 +200,7 @@ class ClusterState:
         if name in self.not_rerunnable:
             raise NotFound(f"job/{name} {self.not_rerunnable[name]}")
         if name in self.jobs:
-            return self.with_interrupted(attempts(self.jobs.values(), self.jobs[name]))
+            return self.with_interrupted(self.graph.attempts(self.jobs[name]))
         interrupted = self.with_interrupted([], name)
         if interrupted or any(is_of_job(arrival, name) for status in self._recent() for arrival in arrivals_of(status)):
             return interrupted
@@ -209,7 +209,7 @@ class ClusterState:
     def of_cron_job(self, name: str, moment: datetime, *, force: bool) -> list[PipelineJob]:
         """Return the Jobs of a CronJob for one time, or a new one. Raises `NotFound` and `InvalidInput`."""
         job = PipelineJob.scheduled(self.cron_job(name), moment)
-        jobs = attempts(self.jobs.values(), job)
+        jobs = self.graph.attempts(job)
         # A Job of this name that is no attempt at this work, as after a change of the template's `run`, is used as is.
         if not jobs and job.name in (*self.jobs, *self.not_rerunnable):
             return self.of_job(job.name)

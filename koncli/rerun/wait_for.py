@@ -9,28 +9,28 @@ A *run* is one execution of a pipeline, and a Job's *work* is the name that all 
 
 from typing import TYPE_CHECKING
 
-from koncli.rerun.jobs import last_attempt
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import Denied
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from koncli.rerun.graph import Graph
     from koncli.rerun.jobs import PipelineJob
 
 
-def futile_waits(jobs: Mapping[str, PipelineJob], starting: Mapping[str, PipelineJob]) -> Iterator[str]:
+def futile_waits(graph: Graph, starting: Mapping[str, PipelineJob]) -> Iterator[str]:
     """Yield a warning for each Job that a new Job would wait for until someone acts."""
     for job in starting.values():
         for name in sorted(job.awaited_jobs - starting.keys()):
-            awaited = jobs.get(name)
+            awaited = graph.jobs.get(job.node._replace(name=name))
             waits = f"job/{job.name} will wait for job/{name}"
             if awaited is None or not awaited.exists:
                 unless = "unless its success is remembered, " if job.cron_job else ""
                 yield f"{waits}, which is gone: {unless}apply its manifest again"
             elif not is_of_run(awaited.run, job.run, is_selected=False):
                 yield f"{waits}, which is of run {awaited.run}: replace it with the Job of run {job.run}"
-            elif job.has_selector_for(awaited, "Complete") and last_attempt(jobs.values(), awaited) is not awaited:
+            elif job.selects_job(awaited) and graph.last_attempt(awaited) is not awaited:
                 continue  # for a selector, the latest attempt decides
             elif awaited.outcome == "Failed":
                 yield f"{waits}, which has failed: run that Job again too"

@@ -1,5 +1,8 @@
 """A namespace as the plan of `koncli rerun` reads it."""
 
+from dataclasses import replace
+
+from koncli.rerun.graph import Graph
 from koncli.rerun.jobs import PipelineJob
 from koncli.rerun.plan import make_plan
 from koncli.rerun.victims import History
@@ -10,13 +13,20 @@ from tests.cli.rerun.given import job_of, spec_of
 class Namespace:
     def __init__(self, *contents):
         self.jobs = {job.name: job for job in contents if isinstance(job, PipelineJob)}
-        for each in self.jobs.values():
-            each.resolve_selectors(self.jobs.values())
         self.statuses = {status.ref: status for status in contents if not isinstance(status, PipelineJob)}
-        self.gates = [status for status in contents if isinstance(status, GateStatus)]
+        for status in list(self.statuses.values()):
+            if status.key:
+                self.statuses.setdefault(
+                    status.ref.parent, replace(status, key="", spec=replace(status.spec, keyed=True))
+                )
+        self.graph = Graph("etl", self.read, self.jobs.values())
+        for status in contents:
+            if isinstance(status, GateStatus):
+                self.graph.add_object(status.ref, "")
 
     def read(self, ref, run):
-        return self.statuses.get(ref._replace(key=ref.key or run)) or self.statuses.get(ref)
+        status = self.statuses.get(ref)
+        return self.statuses.get(ref.in_run(run, is_keyed=bool(status and status.spec.keyed)))
 
     def history(self, status):
         return History.of(status, status, [])

@@ -123,7 +123,7 @@ def test_a_wait_group_has_victims_until_it_is_done(phase, expected):
 
 
 @pytest.mark.parametrize(
-    "run, expected", [({"run": "mon"}, ["extract", "mon", "any"]), ({}, ["extract", "mon", "tue", "any"])]
+    "run, expected", [({"run": "mon"}, ["extract", "any", "mon"]), ({}, ["extract", "any", "mon", "tue"])]
 )
 def test_victims_are_of_the_same_run(run, expected):
     waiters = job("mon", run="mon", wait_barrier="a"), job("tue", run="tue", wait_barrier="a")
