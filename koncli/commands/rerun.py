@@ -9,17 +9,18 @@ it. A Job's *dependents* are the other Kubernetes objects that it owns. The Jobs
 in files still count.
 """
 
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from datetime import datetime
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from koncli.arguments.parameters import timeout_option
+from koncli.arguments.parameters import COUNT, timeout_option
 from koncli.arguments.usage import Command
-from koncli.output.formats import message
+from koncli.output.formats import as_called, message
 from koncli.terminated import TerminatedError
 from konductor_core.errors import Denied, InvalidInput, NotFound, quoted
+from konductor_core.models.failures import command_line
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
@@ -29,11 +30,25 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from koncli.app import App
+    from koncli.rerun.api import KubernetesApi
     from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.plan import Plan
     from koncli.rerun.preflight import Replacement
     from koncli.rerun.state import ClusterState
     from konductor_core.values.identity import ObjectRef
+
+
+class _Options(NamedTuple):
+    """The options of the command that do not name Jobs."""
+
+    timeout: str | None = None
+    parallel: int | None = None
+    all_indexes: bool = False
+    from_start: bool = False
+    force: bool = False
+    ignore_deleted: bool = False
+    skip_pod_check: bool = False
+    dry_run: bool = False
 
 
 @click.command(
@@ -42,6 +57,7 @@ if TYPE_CHECKING:
     example="koncli rerun --run 2026-12-14 --dry-run\nkoncli rerun job/extract-29954790\n"
     "koncli rerun barrier/tested/v42 --from-start\n"
     "koncli rerun cronjob/report --run 2026-12-14 --from-start\n"
+    "koncli rerun cronjob/report --run 2026-12-07..2026-12-13 --from-start --parallel 2\n"
     "koncli rerun cronjob/extract --scheduled 2026-12-14T22:30:00Z",
 )
 @click.argument("subject", required=False, metavar="[job/NAME|cronjob/NAME|barrier/NAME/RUN]")
@@ -56,6 +72,7 @@ if TYPE_CHECKING:
     help="Also repeat complete Jobs: those named, those of their holds, and those in between. "
     "Missing Jobs that they await are created from their CronJobs.",
 )
+@click.option("--parallel", type=COUNT, metavar="N", help="With --run FIRST..LAST: runs at a time; by default 1.")
 @click.option(
     "--force",
     is_flag=True,
@@ -68,93 +85,138 @@ if TYPE_CHECKING:
 @click.option("--skip-pod-check", is_flag=True, help="Do not try the new Jobs' pods with a server-side dry run.")
 @click.option("--dry-run", is_flag=True, help="Check and print the plan, and change nothing.")
 @click.pass_obj
-def rerun(
-    app: App,
-    subject: str | None,
-    scheduled: str | None,
-    timeout: str | None,
-    *,
-    all_indexes: bool,
-    from_start: bool,
-    force: bool,
-    ignore_deleted: bool,
-    skip_pod_check: bool,
-    dry_run: bool,
-) -> None:
+def rerun(app: App, /, subject: str | None, scheduled: str | None, **values: Any) -> None:  # noqa: ANN401 - `_Options`
     """Reopen what has failed, and start again the failed Jobs and those that failed because of them.
 
     Name a Job, or a whole run with --run. Jobs that are complete or still run are left alone. A failed Job is deleted
     with its pods and their logs, and created again through kubectl, with your own rights. Other objects that it owns
-    pass to the new Job. Nothing is deleted before the API server has accepted each step in a dry run.
+    pass to the new Job. Nothing is deleted before the API server has accepted each step in a dry run. --run also
+    creates, from their CronJobs, the missing Jobs that the run still waits for.
 
     barrier/NAME/RUN names a hold, which is started again even if its pods have no Jobs. A run does not continue after
     another holder has had the lock of its hold: repeat it with --from-start.
 
     cronjob/NAME --run RUN --from-start backfills a run: it starts that CronJob's Jobs of the run, and all Jobs that
-    they await, whether those exist or not.
+    they await, whether those exist or not. With --run FIRST..LAST it backfills each run of that range, oldest first,
+    and waits until they have succeeded.
     """
-    from koncli.rerun import replace
     from koncli.rerun.api import KubernetesApi
-    from koncli.rerun.backfill import plan_with_missing
+
+    options = _Options(**values)
+    named = _parse_subject(app, subject, scheduled, from_start=options.from_start)
+    if timeout_ms(options.timeout) == 0:
+        raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
+    if options.parallel and not named.last_run:
+        raise InvalidInput("--parallel needs a range of runs", hint="write cronjob/NAME --run FIRST..LAST --from-start")
+    with closing(KubernetesApi(_find_context(app), app.settings.namespace, app.env)) as api:
+        if named.last_run:
+            _backfill_range(app, api, named, options)
+        else:
+            _repair(app, api, named, options)
+
+
+def _backfill_range(app: App, api: KubernetesApi, named: _Subject, options: _Options) -> None:
+    """Backfill each run of a range. If that stops early, print the command for the remaining runs."""
+    from koncli.rerun.ranges import RangeBackfill, runs_of_range
+    from koncli.rerun.state import ClusterState
+
+    state = ClusterState(api, {}, app.client(whole=True), "")
+    runs = runs_of_range(state.cron_job(named.name), named.run, named.last_run, state.now)
+
+    def start_run(run: str) -> list[str]:
+        return [job.name for job in _repair(app, api, named._replace(run=run), options).going_on]
+
+    if options.dry_run:
+        for run in runs:
+            message(f"run {run}:")
+            start_run(run)
+        return
+    backfill = RangeBackfill(api, runs, options.parallel or 1)
+    try:
+        backfill.run(start_run)
+    finally:
+        if backfill.unfinished:
+            command = _range_command(app, named._replace(run=backfill.unfinished[0]), options)
+            message(f"the backfill has stopped. Once no Job of the remaining runs is running, continue with: {command}")
+    message(f"done: all runs from {runs[0]} to {runs[-1]} have ended")
+
+
+def _range_command(app: App, named: _Subject, options: _Options) -> str:
+    """Return the command line that backfills a range in the same cluster, with the same options."""
+    words = ["koncli", "rerun", f"cronjob/{named.name}", "--run", f"{named.run}..{named.last_run}"]
+    connection = {
+        "namespace": app.settings.namespace,
+        "context": app.flags.context,
+        "kubeconfig": app.flags.kubeconfig,
+        "redis_url": app.flags.redis_url and "URL",  # the real one may contain a password
+    }
+    for name, value in (options._asdict() | connection).items():
+        option = "--" + name.replace("_", "-")
+        if value:
+            words += [option] if value is True else [option, str(value)]
+    return as_called(command_line(*words))
+
+
+def _repair(app: App, api: KubernetesApi, named: _Subject, options: _Options) -> Plan:
+    """Read the cluster, plan the rerun of what is `named`, carry it out, and return the plan."""
+    from koncli.rerun import replace
+    from koncli.rerun.backfill import plan_of_run, plan_with_missing
     from koncli.rerun.plan import make_plan
     from koncli.rerun.preflight import Preflight
     from koncli.rerun.restarts import restart_holds
     from koncli.rerun.saved import SavedJobs
     from koncli.rerun.state import ClusterState
 
-    named = _parse_subject(app, subject, scheduled, from_start=from_start)
-    if timeout_ms(timeout) == 0:
-        raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
+    force, dry_run, ignore_deleted = options.force, options.dry_run, options.ignore_deleted
 
     # Read the Jobs and the objects.
-    context = _find_context(app)
-    saved = SavedJobs(context, app.settings.namespace, app.env)
+    saved = SavedJobs(api.context, app.settings.namespace, app.env)
     client = app.client(whole=True)  # `whole` ignores --run, which `ClusterState` gets separately
-    run = None if subject else app.settings.run
-    with closing(KubernetesApi(context, app.settings.namespace, app.env)) as api:
-        state = ClusterState(api, saved.read(), client, run or "")
+    whole_run = "" if named.name or named.barrier else app.settings.run
+    state = ClusterState(api, saved.read(), client, whole_run or "")
 
-        # Plan.
-        chosen = named.jobs(state, force=force, from_start=from_start)
-        # A rerun that was interrupted with --from-start continues that way.
-        if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
-            is_backfill = bool(named.run)
-            plan = plan_with_missing(state, chosen, is_backfill=is_backfill, force=force, ignore_deleted=ignore_deleted)
-        else:
-            plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
-        _explain_left_jobs(plan, state, named, chosen)
-        # `plan.left` has the Jobs that the plan does not start, each with the reason.
-        not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
+    # Plan. A rerun that was interrupted with --from-start continues that way.
+    chosen = named.jobs(state, force=force, from_start=options.from_start)
+    if options.from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
+        plan = plan_with_missing(state, chosen, is_backfill=bool(named.run), force=force, ignore_deleted=ignore_deleted)
+    elif whole_run:
+        plan = plan_of_run(state, chosen, all_indexes=options.all_indexes, force=force)
+    else:
+        plan = make_plan(state, chosen, state.objects, all_indexes=options.all_indexes, force=force)
+    _explain_left_jobs(plan, state, named, chosen)
+    # `plan.left` has the Jobs that the plan does not start, each with the reason.
+    not_rerunnable = [job for job in state.not_rerunnable if job in plan.left]
 
-        # Try the plan on the API server, complete it, and print it.
-        preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
-        steps = preflight.check(plan.start, list(plan.left))
-        # Add the holds that must start again to the plan. That comes after the check, because the check settles
-        # which indexes of the Indexed Jobs are kept.
-        restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
-        plan.settle_refusal(chosen)  # a refusal stays the command's error only if no other chosen work starts
-        _show_plan(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
+    # Try the plan on the API server, complete it, and print it.
+    preflight = Preflight(api, state, dry_run=dry_run, try_pods=not options.skip_pod_check)
+    steps = preflight.check(plan.start, list(plan.left))
+    # Add the holds that must start again to the plan. That comes after the check, because the check settles
+    # which indexes of the Indexed Jobs are kept.
+    restart_holds(state, plan, state.holds_of(plan.going_on), force=force)
+    plan.settle_refusal(chosen)  # a refusal stays the command's error only if no other chosen work starts
+    _show_plan(app, named, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
 
-        # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
-        has_work = _has_work(plan, steps)
-        if not dry_run:
-            with _advice_after_signal():
-                if has_work:
-                    chosen_names = [job.name for job in chosen]
-                    replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
-                    replace.reopen(client, plan, timeout)
-                replace.create_jobs(api, saved, state.graph, steps)
-            for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
-                saved.remove(job)
+    # Carry it out. Objects reopen when no failed Job can fail them again, and before a new Job waits for them.
+    has_work = _has_work(plan, steps)
+    if not dry_run:
+        with nullcontext() if named.last_run else _advice_after_signal():
+            if has_work:
+                chosen_names = [job.name for job in chosen]
+                replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
+                replace.reopen(client, plan, options.timeout)
+            replace.create_jobs(api, saved, state.graph, steps)
+        for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
+            saved.remove(job)
 
     # Report the result.
-    if has_work:
+    if has_work and (dry_run or not named.last_run):
         message("dry run: nothing was changed" if dry_run else _summary(plan))
     missing = _missing_jobs(plan, state, named, not_rerunnable, ignore_deleted=ignore_deleted)
     _check_repaired(plan, missing, dry_run=dry_run)
     if not has_work:
         hint = "" if chosen else state.backfill_hint()
         message(f"nothing to do; {hint}" if hint else "nothing to do")
+    return plan
 
 
 def _explain_left_jobs(plan: Plan, state: ClusterState, named: _Subject, chosen: Sequence[PipelineJob]) -> None:
@@ -220,16 +282,18 @@ class _Subject(NamedTuple):
     barrier: ObjectRef | None = None
     """The barrier that ends the hold."""
     run: str = ""
-    """For a CronJob, the run to backfill."""
+    """For a CronJob, the run to backfill, or the first of a range."""
+    last_run: str = ""
+    """The last run of a range."""
 
     def jobs(self, state: ClusterState, *, force: bool, from_start: bool) -> list[PipelineJob]:
         """Return the chosen Jobs."""
-        from koncli.rerun.awaited import jobs_of_run
+        from koncli.rerun.backfill import jobs_of_run
 
         if self.barrier:
             return state.of_hold(self.barrier)
         if self.run:
-            return state.with_interrupted(jobs_of_run(state, state.cron_job(self.name), self.run))
+            return state.with_interrupted(jobs_of_run(state, self.name, self.run))
         if self.moment:
             return state.of_cron_job(self.name, self.moment, force=force)
         is_gone = bool(self.name) and self.name not in state.jobs
@@ -264,7 +328,10 @@ def _parse_subject(app: App, subject: str | None, scheduled: str | None, *, from
         if scheduled is not None or not from_start:
             hint = "add --from-start to start all Jobs of the run up to this CronJob; for one Job, use only --scheduled"
             raise InvalidInput("cronjob/NAME with --run needs --from-start, and no --scheduled", hint=hint)
-        return _Subject(check_name(name), run=app.flags.run)
+        first, dots, last = app.flags.run.partition("..")
+        if dots and not (first and last):
+            raise InvalidInput(f"--run {quoted(app.flags.run)} lacks one end", hint="write the range as FIRST..LAST")
+        return _Subject(check_name(name), run=first, last_run=last)
     names_both = subject and app.flags.run
     names_neither = not subject and not app.settings.run
     if names_both or names_neither:
@@ -306,7 +373,9 @@ def _find_context(app: App) -> str:
     return cluster.context if cluster else ""
 
 
-def _show_plan(app: App, plan: Plan, steps: Sequence[Replacement], warnings: Sequence[str], *, dry_run: bool) -> None:
+def _show_plan(
+    app: App, named: _Subject, plan: Plan, steps: Sequence[Replacement], warnings: Sequence[str], *, dry_run: bool
+) -> None:
     """Print the plan, with one row of action, object and reason for each step, and then the warnings."""
     rows = [("reset", reset.status.ref.id, reset.reason) for reset in plan.reset]
     failed = [status for status in plan.reopen if all(status.ref != reset.status.ref for reset in plan.reset)]
@@ -323,8 +392,10 @@ def _show_plan(app: App, plan: Plan, steps: Sequence[Replacement], warnings: Seq
     rows += [("leave", f"job/{job}", reason) for job, reason in plan.left.items()]
     actions = [{"action": action, "object": object_id, "reason": reason} for action, object_id, reason in rows]
     document = {"namespace": app.settings.namespace, "dryRun": dry_run, "plan": actions, "warnings": list(warnings)}
-    app.out.show(
-        lambda: document, lambda: app.out.table(["ACTION", "OBJECT", "REASON"], rows) if rows else "", changed_objects
-    )
+    table = app.out.table(["ACTION", "OBJECT", "REASON"], rows) if rows else ""
+    if named.last_run:  # one document for each run
+        app.out.stream({"run": named.run, **document}, table, "\n".join(changed_objects))
+    else:
+        app.out.show(lambda: document, lambda: table, changed_objects)
     for warning in warnings:
         message(f"warning: {warning}")

@@ -16,12 +16,16 @@ from koncli.cluster.proxy import Proxy
 from koncli.rerun import kueue
 from koncli.rerun.ownership import Owned
 from konductor_core.errors import Denied, KonductorError, Unavailable, one_line
+from konductor_core.models.wait_record import PLURAL
+from konductor_core.rules.wait_for.records import WaitRecord
+from konductor_core.values.identity import GROUP, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from koncli.rerun.jobs import Json
     from koncli.rerun.ownership import Dependent
+    from konductor_core.conditions.selections import KnownJob
 
 ATTEMPTS: Final = 120
 """How often a rerun asks whether a deleted Job is gone, or tries to create a Job or to change an object's owners."""
@@ -66,6 +70,7 @@ class KubernetesApi:
 
     def __init__(self, context: str, namespace: str, env: Mapping[str, str]) -> None:
         options = (f"--context={context}", "--request-timeout=60s") if context else ()
+        self.context = context
         self._kubectl = ("kubectl", *options)
         self._namespace = namespace
         self._env = env
@@ -83,6 +88,20 @@ class KubernetesApi:
     def jobs(self) -> dict[str, Json]:
         """Return all Jobs by name."""
         return {job["metadata"]["name"]: job for job in self._list(self._jobs)}
+
+    def jobs_again(self) -> dict[str, Json]:
+        """Return all Jobs by name, through the proxy. It outlasts a restart of the API server."""
+        for _ in _attempts():
+            with suppress(Unavailable):
+                return {job["metadata"]["name"]: job for job in self._request("GET", self._jobs)["items"]}
+        return self.jobs()
+
+    def latest_outcomes(self) -> dict[tuple[str, str], KnownJob]:
+        """Return what the WaitRecords remember of the last attempt at each scheduled Job, by its name and run."""
+        path = f"/apis/{GROUP}/{VERSION}/namespaces/{self._namespace}/{PLURAL}"
+        records = map(WaitRecord.of, self._request("GET", path, harmless=("NotFound",)).get("items", ()))
+        jobs = sorted((record.outcome.job for record in records if record.outcome), key=lambda job: job.order)
+        return {(job.work, job.observed_state.run): job for job in jobs if job.work}
 
     def cron_jobs(self) -> dict[str, Json]:
         """Return all CronJobs by name."""

@@ -2,307 +2,254 @@
 
 A *run* is one execution of a pipeline, such as tonight's. A Job *awaits* the Jobs that its `wait-for` names or selects,
 and those that arrive at the keyed barriers and wait groups for which it waits, also through a gate. A *keyed* object
-has an independent copy for each *key*, which is by default the run.
+has an independent copy for each *key*, which is by default the run. A Job's *work* is the name that it shares with the
+Jobs that repeat it.
 
-For example, `report` of the run `2026-12-14` has `wait-for: job[stage=extract]:24`. The hourly CronJob `extract` gives
-its Jobs that label, and 24 of its times have that run. If three of these Jobs still exist, the other 21 are *missing*.
+For example, `report` of the run `2026-12-14` has `wait-for: cronjob/extract`. The hourly CronJob `extract` has 24 times
+in that run, so 24 Jobs are *due*. If three of these Jobs still exist, the other 21 are *missing*.
 """
 
 from contextlib import suppress
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.jobs import PipelineJob, local_time, time_of
-from konductor_core.check.run_times import AmbiguousRun, RunSchedule
-from konductor_core.conditions.evaluate import references
 from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.explain.live.sentences import counted
-from konductor_core.models import BarrierSpec, GateStatus
+from konductor_core.models import BarrierSpec
 from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import ARRIVES, Annotation
+from konductor_core.pods.dated_runs import DatedRun, run_expression
+from konductor_core.pods.due_jobs import UnknownTimes, due_jobs
+from konductor_core.pods.variables import Variables
+from konductor_core.values.cron import DueJob
 from konductor_core.values.identity import Kind
-from konductor_core.values.kube_objects import KubeJob
-from konductor_core.values.selectors import selects
+from konductor_core.values.kube_objects import KubeJob, KubePod
+from konductor_core.values.selectors import selected_owner, selects
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from koncli.rerun.jobs import Json
     from koncli.rerun.state import ClusterState
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-_MAX_TIMES: Final = 1_000
-"""The most times of one CronJob and run that are computed. That is far more than one command may start."""
-_BY_TIME_HINT: Final = "nothing was changed; start its Job with koncli rerun cronjob/{} --scheduled TIME"
+_BY_TIME_HINT: Final = "start its Job with koncli rerun cronjob/{} --scheduled TIME"
+_FIRST_YEAR: Final = 1990
+"""Before it, the minutes since 1970 in a Job's name have fewer than eight digits. Such a year is mistyped."""
 
 
 @dataclass(slots=True)
-class Awaited:
-    """What one Job awaits."""
+class Wait:
+    """The Jobs behind one condition of `wait-for`, or behind one barrier or wait group."""
 
-    jobs: list[PipelineJob] = field(default_factory=list)
-    """The Jobs that exist, and those that can be made."""
-    shortages: list[str] = field(default_factory=list)
-    """A sentence for each wait that these Jobs cannot meet."""
+    subject: str
+    """What is awaited, as in `2 Jobs of job[stage=extract]`. Empty if programs or people may arrive instead of Jobs."""
+    known: list[PipelineJob]
+    """The Jobs that the rerun knows of, whether or not they exist."""
+    needed: int = 1
+    """The least number of Jobs, or with `counts_pods` of their pods."""
+    counts_pods: bool = False
+    needs_all: bool = False
+    """True if each due Job is awaited, however many others there are."""
+    missing: list[PipelineJob] = field(default_factory=list)
+    """The further Jobs that CronJobs can make, because their times have passed."""
+    future: list[DueJob] = field(default_factory=list)
+    problems: list[InvalidInput] = field(default_factory=list)
+    """Why the Jobs of some CronJob cannot be determined, or cannot be made."""
+
+    def amount_of(self, jobs: Iterable[PipelineJob]) -> int:
+        """Return how much these Jobs contribute to `needed`. Jobs that repeat each other count once."""
+        return sum({job.work: job.size if self.counts_pods else 1 for job in jobs}.values())
 
 
-def jobs_of_run(state: ClusterState, cron_job: Json, run: str) -> list[PipelineJob]:
-    """Return a CronJob's Jobs of a run, and add the missing ones to `state`.
-
-    Raises `InvalidInput` if the run has no time, an ambiguous time, or a time in the future.
-    """
-    name, pattern = cron_job["metadata"]["name"], _run_pattern(cron_job)
-    if not pattern:
-        raise InvalidInput(f"the pods of cronjob/{name} have no {Annotation.RUN}", hint=_BY_TIME_HINT.format(name))
-    times = _times_of(cron_job, pattern, run)
-    known = [job for job in state.jobs.values() if job.cron_job is cron_job and job.run == run]
-    if not times and not known:
+def wait_for_run(state: ClusterState, name: str, run: str) -> Wait:
+    """Return the Jobs that one CronJob has in a run. Raises `NotFound`, and `InvalidInput` if it has none."""
+    cron_job, pattern = state.cron_job(name), state.schedules[name].run_pattern
+    try:
+        due = _due_in(state, name, pattern, run)
+    except UnknownTimes as error:
+        raise InvalidInput(error.message, hint=f"nothing was changed; {_BY_TIME_HINT.format(name)}") from None
+    wait = Wait(f"cronjob/{name}", [job for job in state.jobs.values() if job.cron_job is cron_job and job.run == run])
+    if not due and not wait.known:
         schedule = quoted(cron_job["spec"]["schedule"])
         raise InvalidInput(
             f"no time of cronjob/{name}, with the schedule {schedule}, gives the run {quoted(run)}",
             hint=f"nothing was changed; name a run that its {Annotation.RUN} {quoted(pattern)} has at such a time",
         )
-    _refuse_future(state, cron_job, run, times)
-    return known + _add_missing(state, cron_job, times, known)
+    _add_due(state, wait, due)
+    return wait
 
 
-def awaited_by(state: ClusterState, waiter: PipelineJob, *, needs_whole_run: bool) -> Awaited:
-    """Return the Jobs that a Job awaits, and add the missing ones to `state`.
-
-    Raises `InvalidInput` if the times of a CronJob are ambiguous and none of its Jobs is left, or if a wait needs a
-    time in the future. With `needs_whole_run`, every time of the run counts as needed.
-    """
-    search = _Search(state, waiter, needs_whole_run=needs_whole_run)
+def waits_in_conditions(state: ClusterState, waiter: PipelineJob) -> Iterator[Wait]:
+    """Yield the Jobs behind each condition of a Job's `wait-for` that names or selects Jobs."""
     for condition in waiter.job_conditions:
         if isinstance(condition, JobSelector):
-            search.add_selected(condition)
-        else:
-            search.add_named(condition.name)
-    for ref in sorted(waiter.waits):
-        search.add_behind(ref)
-    return search.awaited
+            yield _wait_for_selector(state, waiter, condition)
+        elif condition.name in state.jobs or condition.name not in state.bodies:  # else it exists, but is invalid
+            yield _wait_for_name(state, waiter, condition.name)
+
+
+def waits_at_latches(state: ClusterState, waiter: PipelineJob, *, only_closed: bool) -> Iterator[Wait]:
+    """Yield the Jobs behind each barrier and wait group that a Job waits for. Only a key belongs to a run."""
+
+    def is_relevant(latch: ObjectRef) -> bool:
+        status = state.read(latch, "") if only_closed else None
+        return bool(latch.key) and not (status and status.phase in {"Open", "Done"})
+
+    for node in state.graph.behind(waiter, is_relevant):
+        if node in state.graph.latches and node.kind != Kind.GATE and is_relevant(node):
+            yield _wait_at_latch(state, waiter, node)
 
 
 def cron_jobs_after(state: ClusterState, jobs: Sequence[PipelineJob], run: str) -> Iterator[str]:
     """Yield the CronJobs that wait for one of these Jobs of a run, and whose own Job of that run is gone."""
-    with_job = {job.cron_job["metadata"]["name"] for job in state.jobs.values() if job.cron_job and job.run == run}
+    with_job = {job.cron_job_name for job in state.jobs.values() if job.run == run}
     for name in sorted(state.cron_jobs.keys() - with_job):
-        cron_job = state.cron_jobs[name]
-        with suppress(InvalidInput):  # its times are ambiguous, or the webhook refuses its pods
-            times = _times_of(cron_job, _run_pattern(cron_job), run)
-            if times and times[0] <= _now(state):
-                waiter = PipelineJob.scheduled(cron_job, times[0])
-                if any(
-                    waiter.selects_job(job)
-                    or job.name in waiter.awaited_jobs
-                    or not waiter.waits.isdisjoint(job.arrives)
-                    for job in jobs
-                ):
-                    yield name
+        with suppress(InvalidInput):  # its times are unknown, or the webhook refuses its pods
+            due = state.schedules[name].due_in(run)
+            if due and due[0].time <= state.now:
+                waiter = PipelineJob.scheduled(state.cron_jobs[name], due[0].time)
+                for job in jobs:
+                    if job.name in waiter.awaited_jobs or waiter.selects_job(job) or waiter.waits & job.arrives:
+                        yield name
+                        break
 
 
-class _Search:
-    """Collects what one Job awaits, wait by wait."""
+def _wait_for_name(state: ClusterState, waiter: PipelineJob, name: str) -> Wait:
+    """Return the Job of `job/NAME`. A CronJob can make it if the name has that CronJob's name and a time."""
 
-    def __init__(self, state: ClusterState, waiter: PipelineJob, *, needs_whole_run: bool) -> None:
-        self._state = state
-        self._waiter = waiter
-        self._needs_whole_run = needs_whole_run
-        self._seen_objects: set[ObjectRef] = set()
-        self.awaited = Awaited()
+    def counts(job: PipelineJob) -> bool:
+        return is_of_run(job.run, waiter.run, is_selected=False)
 
-    def add_named(self, name: str) -> None:
-        """Add the Job of `job/NAME`. A CronJob can make it if the name has that CronJob's name and a time."""
-        state, run = self._state, self._waiter.run
-        cron_job_name = name.rpartition("-")[0]
-        moment = time_of(name, cron_job_name) if cron_job_name in state.cron_jobs else None
-        if moment and name not in state.jobs and name not in state.bodies:
-            cron_job = state.cron_jobs[cron_job_name]
-            _refuse_future(state, cron_job, run, [local_time(moment, cron_job)])
-            state.add(PipelineJob.scheduled(cron_job, moment))
-        job = state.jobs.get(name)
-        if job and is_of_run(job.run, run, is_selected=False):
-            self.awaited.jobs.append(job)
-        elif job:
-            self._note_shortage(f"job/{name}, which is of run {job.run}")
-        elif name not in state.bodies:
-            self._note_shortage(f"job/{name}, which is gone, and which no CronJob can make")
-
-    def add_selected(self, selector: Condition) -> None:
-        """Add the Jobs of `job[LABELS]`."""
-        waiter = self._waiter
-        patterns = {}
-        for name, cron_job in self._state.cron_jobs.items():
-            pattern = _run_pattern(cron_job)
-            if selects(selector.name, _template(cron_job).own_labels) and (pattern or not waiter.run):
-                patterns[name] = pattern if waiter.run else ""  # a pod without a run selects the Jobs of all times
-
-        def is_selected(job: PipelineJob) -> bool:
-            return is_of_run(job.run, waiter.run, is_selected=True) and selects(selector.name, job.own_labels)
-
-        def count(jobs: Sequence[PipelineJob]) -> int:
-            return len({job.work for job in jobs if job.work != waiter.work})
-
-        needed = selector.value or 1
-        jobs = self._collect(patterns, waiter.run, is_selected, lambda jobs: count(jobs) >= needed)
-        if count(jobs) < needed:
-            self._note_shortage(f"{counted(needed, 'Job')} of {selector}, but {_only(count(jobs))}")
-
-    def add_behind(self, ref: ObjectRef) -> None:
-        """Add the Jobs that open a barrier, wait group or gate. Only the key of a keyed one belongs to a run."""
-        state, waiter = self._state, self._waiter
-        is_own_latch = ref.kind in set(Kind) and Kind(ref.kind).opens and ref.namespace == state.namespace
-        parent = state.read(ref.parent, "") if is_own_latch else None
-        ref = ref.in_run(waiter.run)
-        if not parent or not parent.spec.keyed or not ref.key or ref in self._seen_objects:
-            return
-        self._seen_objects.add(ref)
-        if isinstance(parent, GateStatus):
-            for named in references(parent.spec, ref.namespace):
-                self.add_behind(named.in_run(ref.key))  # a gate passes its key to its conditions
-            return
-
-        def opens(job: PipelineJob) -> bool:
-            targets = {target.in_run(job.run) for target in job.arrives | job.adds}
-            return ref in targets and is_of_run(job.run, waiter.run, is_selected=False)
-
-        def count(jobs: Sequence[PipelineJob]) -> int:
-            return sum({job.work: job.size for job in jobs}.values())
-
-        needed = parent.spec.needed if isinstance(parent.spec, BarrierSpec) else 1
-        by_run, by_key = self._patterns_of_arriving(ref)
-        self._collect(by_key, ref.key, opens, lambda jobs: count(jobs) >= needed)
-        jobs = self._collect(by_run, waiter.run or ref.key, opens, lambda jobs: count(jobs) >= needed)
-        # Programs and people can arrive too, and Jobs do not show that. So a wait that lacks no Job is not judged.
-        lacks_jobs = not jobs or not all(job.exists for job in jobs)
-        if (by_run or by_key) and lacks_jobs and count(jobs) < needed:
-            self._note_shortage(f"{counted(needed, 'arrival')} at {ref.id}, but {_only(count(jobs))}")
-
-    def _patterns_of_arriving(self, ref: ObjectRef) -> tuple[dict[str, str], dict[str, str]]:
-        """Return the CronJobs that arrive at some key of an object: with their run, or else with the key's pattern."""
-        by_run, by_key = {}, {}
-        for name, cron_job in self._state.cron_jobs.items():
-            with suppress(InvalidInput):  # the webhook refuses the pods of this CronJob, so they never arrive
-                sample = PipelineJob.scheduled(cron_job, _now(self._state))
-                if all(target.parent != ref.parent for target in sample.arrives | sample.adds):
-                    continue
-                if sample.run:
-                    by_run[name] = _run_pattern(cron_job)
-                elif cron_job is not self._waiter.cron_job:  # else it is a key of one of the waiter's earlier nights
-                    by_key[name] = _key_pattern(cron_job, ref)
-        return by_run, by_key
-
-    def _collect(
-        self,
-        patterns: dict[str, str],
-        run: str,
-        is_awaited: Callable[[PipelineJob], bool],
-        is_enough: Callable[[Sequence[PipelineJob]], bool],
-    ) -> list[PipelineJob]:
-        """Add and return the Jobs of one wait. `patterns` has the CronJobs that may make them, with their runs."""
-        state = self._state
-        cron_jobs_with_times = []
-        for name, pattern in patterns.items():
-            cron_job = state.cron_jobs[name]
-            known = [job for job in state.jobs.values() if job.cron_job is cron_job and is_awaited(job)]
-            try:
-                times = _times_of(cron_job, pattern, run)
-            except AmbiguousRun:
-                if known:  # its Jobs show the times
-                    continue
-                raise
-            times = [moment for moment in times if is_awaited(PipelineJob.scheduled(cron_job, moment))]
-            cron_jobs_with_times.append((cron_job, times))
-            _add_missing(state, cron_job, [moment for moment in times if moment <= _now(state)], known)
-        jobs = [job for job in state.jobs.values() if is_awaited(job)]
-        if self._needs_whole_run or not is_enough(jobs):
-            for cron_job, times in cron_jobs_with_times:
-                _refuse_future(state, cron_job, run, times)
-        self.awaited.jobs += [job for job in jobs if job.work != self._waiter.work]
-        return jobs
-
-    def _note_shortage(self, what: str) -> None:
-        self.awaited.shortages.append(f"job/{self._waiter.name} would wait for {what}")
+    if job := state.jobs.get(name):
+        return Wait(f"job/{name}", [job] if counts(job) else [])
+    wait = Wait(f"job/{name}", [])
+    cron_job_name = name.rpartition("-")[0]
+    moment = time_of(name, cron_job_name)
+    if moment and cron_job_name in state.cron_jobs:
+        _add_due(state, wait, [DueJob(name, cron_job_name, local_time(moment, state.cron_jobs[cron_job_name]))], counts)
+    return wait
 
 
-def _only(count: int) -> str:
-    return f"the Jobs and CronJobs of its run give {f'only {count}' if count else 'none'}"
+def _wait_for_selector(state: ClusterState, waiter: PipelineJob, selector: Condition) -> Wait:
+    """Return the Jobs of `job[LABELS]` or `cronjob/NAME`."""
+    earlier_jobs = state.graph.jobs_before(waiter.node)
+    known = [job for job in earlier_jobs if selects(selector.name, job.selectable_labels) and waiter.selects_job(job)]
+    needed = selector.value or 1
+    wait = Wait(f"{counted(needed, 'Job')} of {selector}", [job for job in known if job.work != waiter.work], needed)
+
+    own_schedule = state.schedules.get(waiter.cron_job_name)
+    has_dated_run = bool(own_schedule and own_schedule.dated_run)
+    wait.needs_all = not selector.value and (has_dated_run or bool(selected_owner(selector.name)))
+    if wait.needs_all:
+        due = due_jobs(selector.name, waiter.run, state.schedules.values(), own_cron_job=waiter.cron_job_name)
+        hint = f"correct that CronJob, or the {Annotation.WAIT_FOR} that selects it"
+        wait.problems += [InvalidInput(f"{selector} cannot be met: {reason}", hint=hint) for reason in due.unknown]
+        _add_due(state, wait, due.jobs)
+        return wait
+
+    patterns = {}
+    for name, schedule in state.schedules.items():
+        if schedule.is_selected_by(selector.name) and (schedule.run_pattern or not waiter.run):
+            patterns[name] = schedule.run_pattern
+    due_of_others = [job for job in _due_of(state, wait, patterns, waiter.run) if job.name != waiter.work]
+    _add_due(state, wait, due_of_others)
+    return wait
 
 
-def _now(state: ClusterState) -> datetime:
-    return datetime.fromtimestamp(state.now_ms / 1000, UTC)
+def _wait_at_latch(state: ClusterState, waiter: PipelineJob, latch: ObjectRef) -> Wait:
+    """Return the Jobs that arrive at one key of a barrier or wait group, or add to it."""
+
+    def counts(job: PipelineJob) -> bool:
+        targets = {target.in_run(job.run) for target in job.arrives | job.adds}
+        return latch in targets and is_of_run(job.run, waiter.run, is_selected=False)
+
+    by_run, by_key = {}, {}  # the CronJobs that arrive at some key: with their run, or else with the key's pattern
+    for name, sample in state.sample_jobs.items():
+        if all(target.parent != latch.parent for target in sample.arrives | sample.adds):
+            continue
+        if sample.run:
+            by_run[name] = state.schedules[name].run_pattern
+        elif name != waiter.cron_job_name:  # else it is a key of one of the waiter's earlier nights
+            by_key[name] = _key_pattern(_pod_template(state, name), latch)
+
+    parent = state.read(latch.parent, "")
+    needed = parent.spec.needed if parent and isinstance(parent.spec, BarrierSpec) else 1
+    known = [job for job in state.graph.jobs_before(latch) if counts(job)]
+    wait = Wait("", known, needed, counts_pods=True, needs_all=latch.kind == Kind.WAITGROUP)
+    due = _due_of(state, wait, by_key, latch.key) + _due_of(state, wait, by_run, waiter.run or latch.key)
+    _add_due(state, wait, due, counts)
+    # Programs and people can arrive too, and Jobs do not show that. So a wait that lacks no Job is not judged.
+    lacks_jobs = bool(wait.missing) or not known or not all(job.exists for job in known)
+    if (by_run or by_key) and lacks_jobs:
+        wait.subject = f"{counted(needed, 'arrival')} at {latch.id}"
+    return wait
 
 
-def _template(cron_job: Json) -> KubeJob:
-    return KubeJob(cron_job["spec"]["jobTemplate"])
+def _pod_template(state: ClusterState, name: str) -> KubePod:
+    return KubeJob(state.cron_jobs[name]["spec"]["jobTemplate"]).template
 
 
-def _run_pattern(cron_job: Json) -> str:
-    """Return the `konductor.io/run` of a CronJob's pods, with its variables."""
-    return str(_template(cron_job).template.annotations.get(Annotation.RUN) or "").strip()
-
-
-def _key_pattern(cron_job: Json, ref: ObjectRef) -> str:
-    """Return the key, with its variables, at which a CronJob's annotations arrive; "" if only its commands do."""
-    annotations = _template(cron_job).template.annotations
+def _key_pattern(template: KubePod, ref: ObjectRef) -> str:
+    """Return the key, with its variables, at which a pod's annotations arrive; "" if only its commands do."""
+    annotations = template.annotations
     entries = (entry for name in ARRIVES.values() for entry in annotations.get(name, "").replace("\n", ",").split(","))
     names_and_keys = (entry.strip().partition("/") for entry in entries)
     return next((key for name, _, key in names_and_keys if name == ref.name), "")
 
 
-def _times_of(cron_job: Json, pattern: str, run: str) -> list[datetime]:
-    """Return the times at which a CronJob's `pattern` has the value `run`. Raises `AmbiguousRun` and `InvalidInput`."""
-    name, spec, pod = cron_job["metadata"]["name"], cron_job["spec"], _template(cron_job).template
-    schedule = RunSchedule(spec["schedule"].strip(), spec.get("timeZone") or "", pattern, pod.labels, pod.annotations)
-    try:
-        if pattern:
-            return schedule.times_of(run, _MAX_TIMES)
-        reason = f"no {Annotation.RUN} links it to the waiting Job"
-    except InvalidInput as error:  # the run recurs, or its pattern has a label that only the pods have
-        reason = error.message
-    except ValueError, LookupError, OverflowError:
-        reason = f"they cannot be computed from the schedule {quoted(spec['schedule'])} and its time zone"
-    of_run = f" in run {quoted(run)}" if run else ""
-    message = f"the times of cronjob/{name}{of_run} are ambiguous: {reason}"
-    raise AmbiguousRun(message, hint=_BY_TIME_HINT.format(name))
+def _due_of(state: ClusterState, wait: Wait, patterns: dict[str, str], run: str) -> list[DueJob]:
+    """Return the due Jobs of some CronJobs, whose names and patterns `_due_in` takes, and note unknown times."""
+    due = []
+    with_job = {job.cron_job_name for job in wait.known}
+    for name, pattern in patterns.items():
+        try:
+            due += _due_in(state, name, pattern, run)
+        except UnknownTimes as error:
+            if name not in with_job:  # else its Jobs show the times
+                wait.problems.append(InvalidInput(error.message, hint=_BY_TIME_HINT.format(name)))
+    return due
 
 
-def _refuse_future(state: ClusterState, cron_job: Json, run: str, times: Sequence[datetime]) -> None:
-    """Raise `InvalidInput` for a time in the future, because its Job would take the name of the scheduled one."""
-    if times and times[-1] > _now(state):
-        raise InvalidInput(
-            f"run {quoted(run)} needs the Job of cronjob/{cron_job['metadata']['name']} for {times[-1].isoformat()}, "
-            "which is in the future",
-            hint="nothing was changed; repeat the command after that time, or name an earlier run",
-        )
+def _due_in(state: ClusterState, name: str, pattern: str, run: str) -> list[DueJob]:
+    """Return a CronJob's Jobs for which `pattern`, its run or a key, has the value `run`. Raises `UnknownTimes`."""
+    if not run:  # a pod without a run selects the Jobs of all times
+        raise UnknownTimes(f"no {Annotation.RUN} tells which Jobs of cronjob/{name} are awaited")
+    pod = _pod_template(state, name)
+    annotations = {**pod.annotations, Annotation.RUN: pattern}
+    dated_run = DatedRun.of(pod.labels, annotations)
+    with suppress(InvalidInput):  # the pattern has a label that only the pods have, so it may give any run
+        parts = Variables(pod.labels, annotations, "it is a template").run_parts()
+        if pattern and not run_expression(parts).fullmatch(run):
+            return []
+    due = replace(state.schedules[name], run_pattern=pattern, dated_run=dated_run).due_in(run)
+    return [job for job in due if job.time.year >= _FIRST_YEAR]
 
 
-def _add_missing(
-    state: ClusterState, cron_job: Json, times: Sequence[datetime], known: Sequence[PipelineJob]
-) -> list[PipelineJob]:
-    """Add to `state` a CronJob's Jobs for those times that none of its `known` Jobs has, and return them.
-
-    Raises `InvalidInput` if another Job has taken the name of one, or if a known Job may stand for one.
-    """
-    name = cron_job["metadata"]["name"]
-    works = {job.work for job in known}
-    if len(works) >= len(times):  # even if the schedule has moved since, no Job is missing
-        return []
-    scheduled = [PipelineJob.scheduled(cron_job, moment) for moment in times]
-    if strays := sorted(works - {job.work for job in scheduled}):
-        raise AmbiguousRun(
-            f"the times of cronjob/{name} are ambiguous: job/{strays[0]} is of the same run, but off the schedule",
-            hint="nothing was changed; delete that Job if the scheduled ones replace it",
-        )
-    missing = [job for job in scheduled if job.work not in works]
-    for job in missing:
+def _add_due(
+    state: ClusterState, wait: Wait, due: Sequence[DueJob], counts: Callable[[PipelineJob], bool] = lambda _: True
+) -> None:
+    """Add to a wait the due Jobs that none of its known Jobs stands for, as far as `counts` accepts them."""
+    works = {job.work for job in wait.known}
+    due_names = {job.name for job in due}
+    strays = {job.cron_job_name: job.name for job in wait.known if job.work not in due_names}
+    for due_job in due:
+        if due_job.name in works:
+            continue
+        job = PipelineJob.scheduled(state.cron_jobs[due_job.cron_job], due_job.time)
+        if not counts(job):
+            continue
+        if due_job.time > state.now:
+            wait.future.append(due_job)
+            continue
         if job.name in state.jobs or job.name in state.bodies:
-            raise InvalidInput(
-                f"job/{job.name} has another run or other labels than cronjob/{name} now gives to that time",
-                hint="nothing was changed; delete that Job, then repeat this command",
-            )
-        state.add(job)
-    return missing
+            text = f"job/{job.name} has another run or other labels than its CronJob now gives to that time"
+            wait.problems.append(InvalidInput(text, hint="delete that Job, then repeat this command"))
+            continue
+        if stray := strays.get(due_job.cron_job):
+            text = f"job/{stray} is off the schedule of its CronJob, and may do the work of a scheduled Job of its run"
+            wait.problems.append(InvalidInput(text, hint="delete that Job if the scheduled ones replace it"))
+        if wait.needs_all or not stray:
+            wait.missing.append(job)

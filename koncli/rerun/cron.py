@@ -29,12 +29,13 @@ def check_scheduled(cron_job: Json, moment: datetime, now: datetime) -> None:
     schedule = f"the schedule {quoted(spec['schedule'])} of cronjob/{name}"
     try:
         before, after = nearest_times(cron_job, min(moment, now))
+        is_scheduled = before == moment.astimezone(UTC) or _stands_for_skipped_time(cron_job, moment)
     except ValueError, LookupError, OverflowError:
         raise InvalidInput(f"{schedule} cannot be read", hint="check the time yourself, and add --force") from None
     if moment > now:
         problem = "is in the future"
         choices = [before]
-    elif before != moment.astimezone(UTC):
+    elif not is_scheduled:
         zone = spec.get("timeZone") or "UTC, as it has no timeZone"
         problem = f"is not in {schedule} ({zone})"
         choices = [before, after] if after and after <= now else [before]
@@ -52,6 +53,14 @@ def nearest_times(cron_job: Json, moment: datetime) -> tuple[datetime | None, da
         return _nearest_multiples(cron_job, every[0], moment)
     schedule = Schedule.parse(text, str(local_time(moment, cron_job).tzinfo))
     return next(schedule.starts(moment, step=-1), None), next(schedule.starts(moment, step=1), None)
+
+
+def _stands_for_skipped_time(cron_job: Json, moment: datetime) -> bool:
+    """Return whether a Job is due at this local time because the clocks have left out a time of the schedule."""
+    text = cron_job["spec"]["schedule"].strip()
+    if "@every" in text:
+        return False
+    return (moment.astimezone(UTC), True) in Schedule.parse(text, str(moment.tzinfo)).due_times(moment, moment)
 
 
 def _nearest_multiples(cron_job: Json, schedule: str, moment: datetime) -> tuple[datetime, datetime]:

@@ -223,7 +223,7 @@ def _check_repeatable(state: ClusterState, job: PipelineJob, repeated: Collectio
         if not _still_waits(state, job, repeated):
             raise Denied(
                 f"job/{job.name} has not ended, so the run cannot be repeated from its start",
-                hint="nothing was changed; repeat the command when the Job has ended",
+                hint="nothing was changed; repeat the command when the Job has ended, or delete the Job",
             )
     elif job.manager:
         raise Denied(

@@ -112,6 +112,10 @@ class Graph:
         self.after[first].add(second)
         self.before[second].add(first)
 
+    def jobs_before(self, node: ObjectRef) -> list[PipelineJob]:
+        """Return the Jobs that a node waits for directly, by name."""
+        return [self.jobs[earlier] for earlier in sorted(self.before[node]) if earlier in self.jobs]
+
     def behind(self, job: PipelineJob, leads_through: Callable[[ObjectRef], bool]) -> list[ObjectRef]:
         """Return the nodes that a Job waits for, directly or through the latches that `leads_through` accepts."""
         nodes = reachable(self.before[job.node], self.before, lambda node: node in self.latches and leads_through(node))

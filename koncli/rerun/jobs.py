@@ -24,7 +24,8 @@ from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.rules.arrivals.attempts import Attempt, called
 from konductor_core.rules.arrivals.jobs import Job, pod_of
 from konductor_core.rules.arrivals.outcomes import real_successes
-from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, work_of
+from konductor_core.rules.repeats import time_and_work
+from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone
 from konductor_core.values.cron import job_name
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
@@ -35,6 +36,7 @@ from konductor_core.values.kube_objects import (
     KubeObject,
     KubePod,
     command_of,
+    containers_of,
     job_labels,
     moment_ms,
 )
@@ -58,7 +60,7 @@ class PipelineJob(KubeJob):
     added_waits: Sequence[str] = ()
     """The names of Jobs that its next attempt gets in its `wait-for`."""
     is_abandoned = False
-    """True if the Job still waits, and `--from-start` replaces it all the same."""
+    """True if the Job has not ended, and `--from-start` replaces it all the same."""
 
     def __init__(
         self,
@@ -72,6 +74,7 @@ class PipelineJob(KubeJob):
     ) -> None:
         super().__init__(body)
         self.cron_job = cron_job
+        self.cron_job_name = cron_job_of(self.metadata)
         self.pods = pods
         self.failure = failure
         """The controller's report, for a Job that was deleted after it had failed."""
@@ -83,7 +86,7 @@ class PipelineJob(KubeJob):
         self._stopped_indexes = self._discount_stopped_pods()
 
         noted_works = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
-        self.work: str = work or next(noted_works, None) or work_of(self.metadata, cron_job)
+        self.work: str = work or next(noted_works, None) or self._scheduled_work()
         """The name that all attempts share, by default as the webhook has noted it in the Job's pods."""
         self.annotated_waits: set[ObjectRef] = set()
         """The `waits` that come from annotations, and that a pod cannot pass while the object is closed."""
@@ -125,6 +128,13 @@ class PipelineJob(KubeJob):
         """The objects at which it arrives. The run is not filled in as their key."""
         self.mutexes = set.intersection(*mutexes_by_pod)
         """The mutexes that the annotations of all its pods acquire."""
+
+    def _scheduled_work(self) -> str:
+        """Return the work by the Job's scheduled time. Two Jobs for a local time that the clocks repeat share it."""
+        if SCHEDULED not in self.annotations:
+            return self.name
+        _, work = time_and_work(self.metadata, self.template.metadata, self.cron_job, ())
+        return work
 
     def _discount_stopped_pods(self) -> set[str]:
         """Treat the Job as failed if it is complete only because pods that Konductor has stopped have exited with 0.
@@ -168,7 +178,7 @@ class PipelineJob(KubeJob):
     @cached_property
     def selectable_labels(self) -> Mapping[str, object]:
         """All that a selector can ask of the Job: its labels, and its CronJob."""
-        return with_owner(self.own_labels, cron_job_of(self.metadata))
+        return with_owner(self.own_labels, self.cron_job_name)
 
     def selects_job(self, job: PipelineJob) -> bool:
         """Return whether a selector of its `wait-for` matches another Job."""
@@ -229,6 +239,19 @@ class PipelineJob(KubeJob):
     def is_active(self) -> bool:
         """True if the Job exists, has not ended, and goes on."""
         return self.exists and not self.outcome and not self.is_abandoned
+
+    @property
+    def has_started(self) -> bool:
+        """True if a container of the Job's template has started, or may have in a pod that is gone."""
+        if self.succeeded or self.count("failed") > sum(pod.phase == "Failed" for pod in self.pods):
+            return True
+        names = {container["name"] for container in containers_of(self.template.spec)}
+        for pod in self.pods:
+            for status in (*pod.init_statuses, *pod.app_statuses):
+                states = {*(status.get("state") or ()), *(status.get("lastState") or ())}
+                if status["name"] in names and states - {"waiting"}:
+                    return True
+        return False
 
     @property
     def is_due(self) -> bool:
@@ -299,7 +322,7 @@ class PipelineJob(KubeJob):
         annotations = {FIRST_CREATED: created} if created else {}
         if SCHEDULED in self.annotations:
             return annotations
-        if moment := time_of(self.work, cron_job_of(self.metadata)):
+        if moment := time_of(self.work, self.cron_job_name):
             annotations |= {SCHEDULED: moment.isoformat(), BY_HAND: "manual"}
         return annotations
 

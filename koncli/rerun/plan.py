@@ -82,12 +82,15 @@ class Start:
         """Why the Job is started, and which indexes it keeps: `has failed: BackoffLimitExceeded; keeps indexes 0,2`."""
         job = self.job
         if job.outcome == "Complete":
-            return "is complete, and is repeated"
-        if job.is_abandoned:
-            return "still waits, and must wait for the new Jobs"
-        # A Job without a uid is made from its CronJob, for a scheduled time.
-        failed = "has failed in its wait" if self.is_victim else "has failed"
-        why = f"{failed}: {job.reason}" if job.uid else f"for {job.annotations[SCHEDULED]}"
+            why = "is complete, and is repeated"
+        elif job.is_abandoned:
+            why = "has not started, and is replaced"
+        elif job.uid:
+            why = f"has failed in its wait: {job.reason}" if self.is_victim else f"has failed: {job.reason}"
+        else:  # it is made from its CronJob, for a scheduled time
+            why = f"for {job.annotations[SCHEDULED]}"
+        if job.cron_job and job.cron_job["spec"].get("suspend"):
+            why = f"(suspended CronJob) {why}"
         detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
         return f"{why}; {detail}" if detail else why
 

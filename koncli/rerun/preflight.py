@@ -177,9 +177,9 @@ class Preflight:
                 self._warn("you cannot list every kind: if a failed Job owns such an object, it stays without an owner")
         if job.is_abandoned and not self._sees_all_kinds:  # it is deleted with all that it still owns
             raise Denied(
-                f"job/{job.name} still waits and must be replaced, but you cannot list every kind that it may own",
+                f"job/{job.name} has not started and must be replaced, but you cannot list every kind that it may own",
                 hint=f"{_UNCHANGED}; run kubectl -n {job.namespace} delete job {job.name}, which deletes what it owns "
-                "too, and then backfill the run with koncli rerun cronjob/LAST --run RUN --from-start",
+                "too. Then apply it again, or backfill the run with koncli rerun cronjob/LAST --run RUN --from-start",
             )
         known = {dependent.id for dependent in replacement.dependents}
         owned = dependents_of(job.uid, {pod.uid for pod in replacement.pods}, self._owned)

@@ -12,6 +12,7 @@ A Job is *superseded* if the `onConflict` of a mutex has ended it in favour of a
 from collections import defaultdict
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
@@ -30,6 +31,8 @@ from konductor_core.flows.reading.namespace_snapshots import LATEST_READ, read_h
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
 from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.models.failures import command_line
+from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.due_jobs import CronJobSchedule
 from konductor_core.rules.schedules import cron_job_of
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import holder_in
@@ -45,6 +48,7 @@ if TYPE_CHECKING:
     from koncli.rerun.jobs import Json
     from koncli.rerun.saved import SavedJob
     from konductor_core.client import Konductor
+    from konductor_core.conditions.selections import KnownJob
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.models import Failure, Status
@@ -60,6 +64,7 @@ class ClusterState:
     """The Jobs and objects of one namespace. Jobs are read once, and each object when it is first asked for."""
 
     def __init__(self, api: KubernetesApi, saved: Mapping[str, SavedJob], client: Konductor, run: str) -> None:
+        self._api = api
         self._client = client
         self._run = run
         self._named_holds: list[RunHold] = []
@@ -72,6 +77,7 @@ class ClusterState:
         self._statuses: dict[ObjectRef, Status | None] = {}
         self._histories: dict[ObjectRef, History] = {}
         self.now_ms = snapshot.notes.now_ms
+        self.now = datetime.fromtimestamp(self.now_ms / 1000, UTC)
         # The keyed latches themselves, without their copies. `kind.opens` is true for the kinds of latches.
         self._keyed = [
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key
@@ -86,7 +92,8 @@ class ClusterState:
         """The Jobs by name: existing ones, saved ones, and deleted failed ones that their CronJob can make again."""
         self.not_rerunnable: dict[str, str] = {}
         """For each Job that is invalid, or is deleted and cannot be made again, why it cannot be started."""
-        self._add_jobs(api.pods())
+        self._pods = [KubePod(body) for body in api.pods()]
+        self._add_jobs()
         for status in (*self._listed, *self.objects):
             for failure in failures(status):
                 if failure.job and failure.job not in self.jobs and failure.job not in self.not_rerunnable:
@@ -98,6 +105,38 @@ class ClusterState:
             if isinstance(status, GateStatus):  # a failed gate is repaired even if no Job waits for it
                 self.graph.add_object(status.ref, "")
         self._add_unmet_conditions(snapshot.origins.values())
+
+    @cached_property
+    def schedules(self) -> dict[str, CronJobSchedule]:
+        """The schedule of each CronJob, by its name."""
+        return {name: CronJobSchedule.of(body) for name, body in self.cron_jobs.items()}
+
+    @cached_property
+    def sample_jobs(self) -> dict[str, PipelineJob]:
+        """The Job that each CronJob would make now, by the CronJob's name, unless the webhook refuses its pods."""
+        samples = {}
+        for name, cron_job in self.cron_jobs.items():
+            with suppress(InvalidInput):
+                samples[name] = PipelineJob.scheduled(cron_job, self.now)
+        return samples
+
+    @cached_property
+    def outcomes(self) -> Mapping[tuple[str, str], KnownJob]:
+        """What the WaitRecords remember of each scheduled Job, by its name and run. Raises `Forbidden`."""
+        return self._api.latest_outcomes()
+
+    @cached_property
+    def pods_without_job(self) -> list[PipelineJob]:
+        """The run's pods that have no Job and have not ended, each as a Job of which the graph has only the waits."""
+        waiters = []
+        for pod in self._pods:
+            is_of_run = pod.annotations.get(Annotation.RUN) == self._run
+            if is_of_run and not (pod.controlling_job.name or pod.has_ended or pod.is_deleting):
+                metadata = {"name": f"pod/{pod.name}", "namespace": pod.namespace, "uid": pod.uid}
+                with suppress(InvalidInput):
+                    waiters.append(PipelineJob({"metadata": metadata, "spec": {"template": pod.body}}, pods=[pod]))
+                    self.graph.add_waits(waiters[-1])
+        return waiters
 
     def add(self, job: PipelineJob) -> None:
         """Add a Job that is yet to be made from its CronJob."""
@@ -176,7 +215,7 @@ class ClusterState:
         jobs = [job for job in self.jobs.values() if self._run in _runs_of(job)]
         holds = self._listed_holds()
         self._named_holds = [hold for hold in holds if self._run == (hold.record.run or hold.barrier.key)]
-        if not jobs and not self.objects and not self._named_holds:
+        if not jobs and not self.objects and not self._named_holds and not self.pods_without_job:
             error = self._unknown("run", self._run, {job.run for job in self.jobs.values()} - {""})
             backfill = self.backfill_hint()
             raise NotFound(error.message, hint=f"{backfill}; otherwise, {error.hint}") if backfill else error
@@ -214,7 +253,7 @@ class ClusterState:
         if not jobs and job.name in (*self.jobs, *self.not_rerunnable):
             return self.of_job(job.name)
         if not jobs and not force:
-            check_scheduled(self.cron_jobs[name], moment, datetime.fromtimestamp(self.now_ms / 1000, UTC))
+            check_scheduled(self.cron_jobs[name], moment, self.now)
         if not jobs:
             self.add(job)
         return self.with_interrupted(jobs or [job])
@@ -253,10 +292,10 @@ class ClusterState:
         others = (name for name, saved in self.saved.items() if names.intersection(saved.repair) and name not in names)
         return [*jobs, *(self.jobs[name] for name in others if name in self.jobs)]
 
-    def _add_jobs(self, pods: list[Json]) -> None:
+    def _add_jobs(self) -> None:
         """Add the existing Jobs, and the saved Jobs that an interrupted rerun has deleted."""
         pods_by_job = defaultdict(list)
-        for pod in map(KubePod, pods):
+        for pod in self._pods:
             pods_by_job[pod.controlling_job.uid].append(pod)
         saved_bodies = {name: saved.body for name, saved in self.saved.items()}
         for name, body in (saved_bodies | self.bodies).items():

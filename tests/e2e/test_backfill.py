@@ -35,19 +35,38 @@ def test_a_night_is_backfilled_and_repeated_although_its_jobs_are_deleted_at_onc
         namespace,
         barrier("loaded", expected=1, keyed=True),
         cron_job("extract", "1,2", {}, successfulJobsHistoryLimit=0),
-        cron_job("load", 3, {"wait-for": "job[stage=extract]:2", "arrive-barrier": "loaded"}),
+        cron_job("load", 3, {"wait-for": "cronjob/extract", "arrive-barrier": "loaded"}),
         cron_job("report", 5, {"wait-barrier": "loaded"}),
         cron_job("unrelated", 1, {}),
     )
-    for _ in range(2):
-        assert backfill(namespace) == ["extract", "extract", "load", "report"]
-        ends(namespace, "Complete", REPORT, "load-28902420")
+
+    def assert_order():
         states = {
             pod["metadata"]["labels"]["job-name"]: pod["status"]["containerStatuses"][0]["state"]["terminated"]
             for pod in namespace.get("pods")["items"]
             if not pod["metadata"]["name"].startswith("extract")
         }
         assert states["load-28902420"]["finishedAt"] <= states[REPORT]["startedAt"]
+
+    assert backfill(namespace) == ["extract", "extract", "load", "report"]
+    ends(namespace, "Complete", REPORT, "load-28902420")
+    assert_order()
+    old_uid = namespace.get(f"job/{REPORT}")["metadata"]["uid"]
+    koncli(namespace, "rerun", "cronjob/report", "--run", f"{NIGHT}..{NIGHT}", "--from-start")  # waits for the Jobs
+    assert namespace.get(f"job/{REPORT}")["metadata"]["uid"] != old_uid
+    assert_order()
+
+
+def test_a_waiting_pod_gets_the_job_that_was_never_made_and_not_the_one_that_has_succeeded(namespace):
+    extract = cron_job("extract", "1,2", {}, successfulJobsHistoryLimit=0)
+    connect(namespace, extract, cron_job("report", 5, {"wait-for": "cronjob/extract"}))
+    koncli(namespace, "rerun", "cronjob/report", "--scheduled", f"{NIGHT}T05:00Z")
+    soon(lambda: "02:00" in koncli(namespace, "explain"), "explain names the missing time")
+    koncli(namespace, "rerun", "cronjob/extract", "--scheduled", f"{NIGHT}T01:00Z")
+    soon(lambda: not namespace.there("job/extract-28902300"), "the first Job has succeeded, and is deleted")
+    soon(lambda: '"state": "Complete"' in namespace("get", "waitrecords", "-o", "json"), "its success is recorded")
+    assert koncli(namespace, "rerun", "--run", NIGHT, "-o", "name").split() == ["job/extract-28902360"]
+    ends(namespace, "Complete", REPORT)
 
 
 def test_a_stranded_job_is_replaced_with_its_pod(namespace):

@@ -38,6 +38,7 @@ class Cluster:
     def __init__(self, k, env):
         self.k, self.env = k, env
         self.jobs, self.cronjobs, self.pods, self.objects = {}, {}, {}, {}
+        self.waitrecords = {}
         self.workloads, self.starts, self._proxy_runs = {}, 0, False
         self.created, self.changes, self.deleted_uids = [], 0, set()
         self.refuse, self.interruption, self.webhook_acts = forbidden(), None, True
@@ -54,6 +55,13 @@ class Cluster:
     def add_object(self, name, owner):
         self.objects[name] = {"metadata": {"uid": name, "ownerReferences": [self.reference(owner)]}}
 
+    def remember(self, job, run, state):
+        """Add the WaitRecord of a Job that is newer than all remembered ones."""
+        uid = str(len(self.waitrecords))
+        outcome = {"job": job, "uid": uid, "state": state, "work": f"{job}/", "createdAt": None, "version": int(uid)}
+        metadata = {"name": uid, "namespace": "etl"}
+        self.waitrecords[uid] = {"metadata": metadata, "spec": {"passed": [], "run": run, "outcome": outcome}}
+
     def reference(self, owner):
         return {"kind": "Job", "name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"]}
 
@@ -67,12 +75,8 @@ class Cluster:
         """Return the Jobs that the command has created."""
         app, self.created = App(self.env), []
         app.flags.run = run
-        flags = (
-            dict.fromkeys(("all_indexes", "from_start", "force", "ignore_deleted", "skip_pod_check", "dry_run"), False)
-            | flags
-        )
         try:
-            rerun.callback.__wrapped__(app, subject, scheduled, None, **flags)
+            rerun.callback.__wrapped__(app, subject, scheduled, **flags)
         finally:
             app.close()
             assert not self._proxy_runs
@@ -123,6 +127,9 @@ class Cluster:
         return {"groups": [{"name": name, "versions": versions} for name, versions in groups.items()]}
 
     def _select(self, resource, options):
+        if not options:
+            self._check(f"list {resource}")
+            return {"items": list(getattr(self, resource).values())}
         if resource == "workloads":
             self._check("list workloads")
             found = self.workloads.get(options["labelSelector"].removeprefix("kueue.x-k8s.io/job-uid="))

@@ -88,6 +88,11 @@ def pod_of(*init, main=None, phase="Failed", created=10, index=None, name="p"):
     return {"metadata": metadata, "spec": spec, "status": status}
 
 
+def running_pod(container="main"):
+    running = {"name": container}, {"name": container, "state": {"running": {}}}
+    return pod_of(main=running, phase="Running") if container == "main" else pod_of(running, phase="Pending")
+
+
 def failure_of(at_ms=0, job="j", reason="", container=""):
     return Failure(id=job, job=job, at_ms=at_ms, reason=reason, container=container, **failure_facts(reason))
 

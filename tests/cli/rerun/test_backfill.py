@@ -1,5 +1,6 @@
 """`koncli rerun --from-start` with Jobs that must be made from their CronJobs."""
 
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -11,7 +12,7 @@ from konductor_core.flows.reading import gated_pods
 from konductor_core.models import Check, Condition
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from tests.cli.rerun.cluster import forbidden
-from tests.cli.rerun.given import cron_job_of, pod_of, spec_of
+from tests.cli.rerun.given import cron_job_of, ended, pod_of, running_pod, spec_of
 
 DATE = "$(scheduled:%Y-%m-%d)"
 NIGHT = "2024-12-14"
@@ -90,6 +91,7 @@ def test_a_repeated_job_gets_the_missing_job_that_it_awaits(pair, name):
 def test_a_backfill_starts_each_stage_before_its_waiter_and_nothing_else(chain, left):
     stage(chain, "unrelated", 1)
     stage(chain, "later", 5, "report")
+    stage(chain, "load", 2, wait_for="job[stage=extract]:1")
     stage(chain, "without-run", 1, run="", label="extract")
     stage(chain, "other-pipeline", 1, run=f"other-{DATE}", label="extract")
     stage(chain, "on-mondays", 1, label="extract", more={"schedule": "0 1 * * 1"})
@@ -128,7 +130,9 @@ def test_a_job_that_is_awaited_by_name_is_made_and_created_first(pair):
     assert pair.created == [name_at("extract", 1), "a-load"]
 
 
-@pytest.mark.parametrize("wait_for", ["job[stage=extract]:24", "job[stage=extract]", "job[stage=extract]=Finished:24"])
+@pytest.mark.parametrize(
+    "wait_for", ["job[stage=extract]:24", "job[stage=extract]", "cronjob/extract", "job[stage=extract]=Finished:24"]
+)
 def test_a_daily_job_gets_all_hourly_ones(pair, wait_for):
     stage(pair, "extract", "*")
     stage(pair, "report", 3, run="$(scheduled-6h:%Y-%m-%d)", wait_for=wait_for)
@@ -178,7 +182,8 @@ def test_a_barrier_that_the_cron_jobs_cannot_open_is_refused(pair):
     [
         ("job[stage=nothing]", r"1 Job of job\[stage=nothing\], but .* give none"),
         ("job[stage=extract]:2", "2 Jobs of .* give only 1"),
-        ("job/by-hand", "job/by-hand, which is gone, and which no CronJob can make"),
+        ("job/by-hand", "job/by-hand, but .* give none"),
+        ("cronjob/nothing", "1 Job of cronjob/nothing, but .* give none"),
     ],
 )
 def test_an_awaited_job_that_no_cron_job_can_make_is_refused(pair, wait_for, text):
@@ -192,10 +197,11 @@ def test_an_awaited_job_that_no_cron_job_can_make_is_refused(pair, wait_for, tex
     "pattern, run, text",
     [
         (DATE, "2999-01-01", "for 2999-01-01T03:00:00.00:00, which is in the future"),
+        (DATE, "1024-12-14", "no time of cronjob/report"),
         (DATE, "14.12.2024", "no time of cronjob/report"),
-        ("$(scheduled:%m-%d)", "12-14", "the times of cronjob/report in run '12-14' are ambiguous"),
-        ("v1", "v1", "are ambiguous"),
-        ("", NIGHT, "the pods of cronjob/report have no konductor.io/run"),
+        ("$(scheduled:%m-%d)", "12-14", "cronjob/report has the run .* which lacks the scheduled time"),
+        ("v1", "v1", "lacks the scheduled time"),
+        ("", NIGHT, "cronjob/report has no konductor.io/run"),
     ],
 )
 def test_a_run_without_a_certain_past_time_is_refused(pair, pattern, run, text):
@@ -216,18 +222,41 @@ def test_an_awaited_time_in_the_future_is_refused_unless_the_wait_does_without_i
 @pytest.mark.parametrize("more, run", [({}, "v1"), ({"schedule": "@every 24h"}, DATE)])
 def test_the_ambiguous_times_of_an_awaited_cron_job_matter_only_if_its_jobs_are_gone(pair, more, run):
     stage(pair, "extract", 1, run=run, more=more)
-    stage(pair, "report", 3, "extract", run=run)
+    stage(pair, "report", 3, run=run, wait_for="job[stage=extract]:1")
     report = existing(pair, "report", 3)
-    with pytest.raises(InvalidInput, match=r"the times of cronjob/extract .* are ambiguous"):
+    with pytest.raises(InvalidInput, match="cronjob/extract has the"):
         pair.rerun(f"job/{report}", from_start=True)
     existing(pair, "extract", 1)
     assert pair.rerun(f"job/{report}", from_start=True) == [report]
 
 
+@pytest.mark.parametrize(
+    "extract, text",
+    [
+        ({"run": ""}, "has no konductor.io/run"),
+        ({"run": f"other-{DATE}"}, "never gives"),
+        ({"more": {"schedule": "* * * * *"}}, "has over 1,000 times"),
+    ],
+)
+def test_a_backfill_refuses_a_wait_that_the_controller_would_block(pair, extract, text):
+    stage(pair, "second", 1, label="extract", **extract)
+    refused(pair, InvalidInput, f"cannot be met: cronjob/second .*{text}")
+
+
 def test_a_job_from_before_a_change_of_the_schedule_is_not_doubled(pair):
-    existing(pair, "extract", 2)
-    backfill(pair)
-    assert pair.created == [name_at("extract", 2), name_at("report", 3)]
+    stray = existing(pair, "extract", 2)
+    assert "delete that Job" in refused(pair, InvalidInput, f"job/{stray} is off the schedule")
+
+
+@pytest.mark.parametrize(
+    "run, minute", [("2024-03-31", 28530810), ("2024-10-27", 28833150)], ids=["skipped", "repeated"]
+)
+def test_a_time_at_which_the_clocks_change_is_one_job(pair, run, minute):
+    stage(pair, "extract", 2, more={"schedule": "30 2 * * *", "timeZone": "Europe/Berlin"})
+    backfill(pair, run)
+    assert pair.created[:-1] == [f"extract-{minute}"]
+    pair.jobs.clear()
+    assert pair.rerun("cronjob/extract", scheduled=f"{run}T02:30") == [f"extract-{minute}"]
 
 
 def test_a_name_that_another_run_has_taken_is_refused(pair):
@@ -235,16 +264,16 @@ def test_a_name_that_another_run_has_taken_is_refused(pair):
     refused(pair, InvalidInput, "has another run or other labels")
 
 
-@pytest.mark.parametrize("days, is_refused", [("1-9", False), ("1-10", True)])
-def test_at_most_a_hundred_jobs_start(pair, days, is_refused):
-    stage(
-        pair, "extract", 1, run="$(scheduled:%Y)", more={"schedule": f"0 1 {days} {'1-10' if is_refused else '1-11'} *"}
-    )
-    stage(pair, "report", 3, "extract", run="$(scheduled:%Y)", more={"schedule": "0 3 31 12 *"})
-    if is_refused:
-        refused(pair, Denied, "at least 101 Jobs", run="2024")
-    else:
-        assert len(backfill(pair, run="2024")) == 100
+def test_more_than_a_hundred_jobs_start(pair):
+    stage(pair, "extract", 1, more={"schedule": "*/12 * * * *"})
+    assert len(backfill(pair)) == 121
+
+
+def test_the_plan_marks_the_jobs_of_a_suspended_cron_job(pair, capsys):
+    pair.cronjobs["extract"]["spec"]["suspend"] = True
+    backfill(pair, dry_run=True)
+    (row,) = [row for row in capsys.readouterr().out.splitlines() if "suspended" in row]
+    assert name_at("extract", 1) in row
 
 
 @pytest.mark.parametrize("policy", ["Forbid", "Replace"])
@@ -255,12 +284,12 @@ def test_jobs_that_must_not_overlap_need_force(pair, policy):
 
 
 def test_jobs_that_select_each_other_are_refused(pair):
-    stage(pair, "extract", "1,2", "extract")
+    stage(pair, "extract", "1,2", wait_for="job[stage=extract]:1")
     refused(pair, Denied, "would wait for each other")
 
 
 def test_a_night_with_a_running_job_is_refused(chain):
-    existing(chain, "extract", 1, "")
+    chain.add_pod(existing(chain, "extract", 1, ""), running_pod())
     refused(chain, Denied, f"job/{name_at('extract', 1)} has not ended")
 
 
@@ -282,10 +311,23 @@ def test_a_job_that_still_waits_is_not_deleted_with_objects_that_the_caller_cann
     assert f"delete job {report}" in refused(pair, Denied, "you cannot list every kind")
 
 
-def test_a_job_that_waits_for_one_missing_job_keeps_waiting(pair):
-    existing(pair, "report", 3, "", is_gated=True)
-    pair.refuse = forbidden("list objects")
-    assert (backfill(pair), pair.deleted_uids) == (["extract"], set())
+@pytest.mark.parametrize(
+    "pod, status, is_replaced",
+    [
+        (running_pod("konductor-acquire"), {}, True),
+        (pod_of(ended("konductor-acquire", 3)), {"failed": 1}, True),
+        (running_pod("konductor-acquire"), {"failed": 1}, False),
+        (running_pod("konductor-acquire"), {"succeeded": 1}, False),
+        (pod_of(main=ended("main", 1)), {"failed": 1}, False),
+    ],
+    ids=["queues", "has timed out", "a failed pod is gone", "a complete pod is gone", "has crashed"],
+)
+def test_a_job_is_replaced_unless_a_container_of_its_own_may_have_started(pair, pod, status, is_replaced):
+    extract = existing(pair, "extract", 1, "")
+    pair.jobs[extract]["status"] |= status
+    pair.add_pod(extract, pod)
+    with nullcontext() if is_replaced else pytest.raises(Denied, match="has not ended"):
+        assert pair.rerun(f"job/{extract}", from_start=True) == [extract]
 
 
 @pytest.mark.parametrize("is_gated, created", [(True, ["extract", "report"]), (False, ["extract"])])

@@ -45,6 +45,7 @@ def test_from_start_repeats_complete_jobs_and_closes_what_is_between(release, na
     overtake(release.k)
     assert (release.rerun(**name, from_start=True, dry_run=True), phases(release)) == ([], ["Open", "Failed"])
     assert (release.rerun(**name, from_start=True), phases(release)) == (["deploy", "test"], ["Waiting"] * 2)
+    release.add_pod("deploy", given.running_pod())
     with pytest.raises(Denied, match="job/deploy has not ended"):
         release.rerun(**name, from_start=True)
 
@@ -62,7 +63,7 @@ def test_from_start_follows_gates_and_wait_groups_and_leaves_other_jobs(release,
     release.add("smoke", "", member(wait_barrier="tested"))
     release.add("announce", "Complete", given.spec_of(run="v1", wait_gate="up"))
     release.add("build", "Complete", given.spec_of(run="v1"))
-    assert release.rerun("job/test", from_start=True) == ["deploy", "test", "warm-up"]
+    assert release.rerun("job/test", from_start=True) == ["deploy", "smoke", "test", "warm-up"]
     assert (k.gate("up", key=key).status().phase, k.waitgroup("warm", key=key).status().counter) == ("Waiting", 1)
 
 

@@ -86,17 +86,20 @@ def test_from_start_resets_the_barrier_of_a_condition(cluster, condition):
     assert (cluster.rerun("job/test", from_start=True), phases(cluster)) == (["deploy", "test"], ["Waiting"] * 2)
 
 
-def test_from_start_leaves_a_job_waiting_that_has_not_passed(cluster):
+OF_JOB_SET = [{"kind": "JobSet", "name": "train", "uid": "set", "controller": True}]
+
+
+def test_from_start_leaves_the_job_of_a_tool_waiting_that_has_not_passed(cluster):
     cluster.add("deploy", "Failed", member())
-    cluster.add("test", "", member(wait_for="job/deploy"))
+    cluster.add("test", "", member(wait_for="job/deploy"), ownerReferences=OF_JOB_SET)
     cluster.add_pod("test", gated("Pending"))
     assert cluster.rerun("job/deploy", from_start=True) == ["deploy"]
 
 
 @pytest.mark.parametrize("outcome, pod", [("Complete", gated("Pending")), ("Failed", pod_of(phase="Pending"))])
-def test_from_start_refuses_a_job_that_may_have_passed_whatever_else_it_waits_for(cluster, outcome, pod):
+def test_from_start_refuses_the_job_of_a_tool_that_may_have_passed(cluster, outcome, pod):
     cluster.add("deploy", outcome, member())
-    cluster.add("test", "", member(wait_for="job/deploy", wait_barrier="tested"))
+    cluster.add("test", "", member(wait_for="job/deploy", wait_barrier="tested"), ownerReferences=OF_JOB_SET)
     cluster.add_pod("test", pod)
     with pytest.raises(Denied, match="job/test has not ended"):
         cluster.rerun("job/deploy", from_start=True)
