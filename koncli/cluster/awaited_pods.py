@@ -2,7 +2,8 @@
 
 If a pod waits for the Job `migrate`, Redis does not show why that Job is stuck. So this module lists the pods behind
 awaited Jobs, workloads and Services. For one that does not exist, it lists the other names of its kind, which may show
-a misspelling. If a wait has failed, it lists the failed Jobs, whose pods may be deleted or unknown to Konductor.
+a misspelling. If a wait has failed, it lists the failed Jobs, whose pods may be deleted or unknown to Konductor. While
+a CronJob's pod exists, it lists the CronJobs, whose `concurrencyPolicy` may skip later runs.
 """
 
 import time
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import may_involve_failed_jobs, targets_with_pods
 from konductor_core.explain.live.misspellings import absent_targets
+from konductor_core.pods.skipped_runs import SkippedRuns
 from konductor_core.rules.lifecycle.pod_problems import NamespacePods
 from konductor_core.rules.schedules import cron_job_of
 from konductor_core.values.failed_jobs import JobFailure, JobProgress
@@ -48,12 +50,16 @@ class PodReader:
         """A function that lists, and its arguments → when it was called, and its result."""
 
     def add_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return the snapshot with its Jobs, `awaited_pods` and `cluster_names`, as far as they can be listed."""
+        """Return the snapshot with what only the cluster shows, as far as that can be listed."""
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
         if may_involve_failed_jobs(snapshot):
             job_failures, job_outcomes = _failures_and_outcomes(self._cached(_read_jobs, snapshot.namespace))
             snapshot = replace(snapshot, job_failures=job_failures, job_outcomes=job_outcomes)
+        if any(origin.is_live and origin.run and origin.group != origin.name for origin in snapshot.origins.values()):
+            cron_jobs = self._cached(_read_cron_jobs, snapshot.namespace)
+            skipped_runs = (SkippedRuns.of(cron_job, snapshot.notes.now_ms) for cron_job in cron_jobs)
+            snapshot = replace(snapshot, skipped_runs=tuple(runs for runs in skipped_runs if runs))
         # The snapshot's own namespace comes first, so that the limit never cuts it off.
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
         pods_by_target: dict[ObjectRef, tuple[AwaitedPod, ...]] = {}
@@ -96,6 +102,10 @@ class PodReader:
 def _read_jobs(cluster: Cluster, namespace: str) -> Json:
     """Return the list of a namespace's Jobs, or an empty mapping if listing fails."""
     return cluster.get(namespace, "jobs")
+
+
+def _read_cron_jobs(cluster: Cluster, namespace: str) -> tuple[Json, ...]:
+    return tuple(cluster.get(namespace, "cronjobs").get("items", ()))
 
 
 def _failures_and_outcomes(listing: Json) -> tuple[dict[str, JobFailure], dict[str, str] | None]:

@@ -47,17 +47,19 @@ from konductor_core.flows.reading.shortages import Shortage
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
+from konductor_core.models.failures import command_line
 from konductor_core.values.durations import about
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.kube_objects import is_own_container
 from konductor_core.values.origins import Origin
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Collection, Iterable, Iterator
 
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.nodes import Node
     from konductor_core.models import Status
+    from konductor_core.pods.skipped_runs import SkippedRuns
 
 __all__ = ["Cause", "Diagnosis", "Victim", "without_repeats"]
 
@@ -66,7 +68,7 @@ STAGES_SHOWN: Final = 6
 COMMANDS_SHOWN: Final = 2
 """The number of remedies in the short form of a cause."""
 _TYPES_WORST_FIRST: Final = get_args(RootType)
-_TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("stopped") + 1]
+_TYPES_NEEDING_ACTION: Final = _TYPES_WORST_FIRST[: _TYPES_WORST_FIRST.index("skipped") + 1]
 """The types of roots that need action, except for a pause with a time limit. `_cause` decides on `superseded`."""
 
 
@@ -172,13 +174,29 @@ class Diagnosis:
         self._graph = graph
         self._blockers = Blockers(graph)
 
-    def causes(self, nodes: Iterable[Node] | None = None) -> tuple[Cause, ...]:
+    def causes(self, nodes: Collection[Node] | None = None) -> tuple[Cause, ...]:
         """Return the causes of some nodes, by default of all: the worst first, then the longest wait.
 
         Superseded work for which nothing waits comes last, and is left out unless `nodes` are given.
         """
-        causes = map(self._cause, sorted(self._roots(nodes), key=self._urgency)[:CAUSES_MOST])
-        return tuple(sorted(causes, key=self._rank))
+        causes = [self._cause(root) for root in sorted(self._roots(nodes), key=self._urgency)[:CAUSES_MOST]]
+        return tuple(sorted([*causes, *self._skips(nodes)], key=self._rank))
+
+    def _skips(self, nodes: Collection[Node] | None) -> Iterator[Cause]:
+        """Yield a cause for each CronJob that skips runs because of a wait: any wait, or one that `nodes` lead to."""
+        if not self._graph.skipped_runs:
+            return
+        needs = self._blockers.needs
+        waits = (node for node in distances(needs if nodes is None else nodes, needs) if isinstance(node, Wait))
+        waiting_jobs = {self._graph.jobs.get(self._pod_of(wait)) for wait in waits}
+        for runs in self._graph.skipped_runs:
+            if runs.job in waiting_jobs:
+                yield _cause_of_skips(self._graph.namespace, runs)
+
+    def _pod_of(self, wait: Wait) -> str:
+        """Return a waiting pod as this namespace knows it: `load` for its own, `@team-a/load` for another one's."""
+        guest, pod = split_guest(wait.actor)  # `guest` is set if the pod is not in the namespace of the awaited object
+        return holder_in(self._graph.namespace, guest or wait.ref.namespace, pod)
 
     def omitted(self, nodes: Iterable[Node] | None = None) -> int:
         """Return the number of causes that `causes` leaves out because of `CAUSES_MOST`."""
@@ -308,10 +326,7 @@ class Diagnosis:
         reported_jobs = {self._group_name(node) for node in behind if isinstance(node, FailedWork) and node.failure}
         for node, distance in behind.items():
             if isinstance(node, Wait):
-                # Name the pod as this namespace knows it: `load` for its own, `@team-a/load` for one of another
-                # namespace. `guest` is the pod's namespace if that is not the namespace of the awaited object.
-                guest, pod = split_guest(node.actor)
-                pod = holder_in(self._graph.namespace, guest or node.ref.namespace, pod)
+                pod = self._pod_of(node)
                 name = self._graph.origins.of(pod).group
             elif isinstance(node, FailedWork) and (node.failure or self._group_name(node) not in reported_jobs):
                 pod = node.name
@@ -345,6 +360,30 @@ class Diagnosis:
         if work.failure and work.failure.job:
             return Origin("Job", work.failure.job).group
         return self._graph.origins.of(work.name).group
+
+
+def _cause_of_skips(namespace: str, runs: SkippedRuns) -> Cause:
+    """Describe the runs that a CronJob has skipped. This cause has no `Root`, because no wait depends on it."""
+    cron_job = f"cronjob/{runs.cron_job}"
+    span = runs.first if runs.first == runs.last else f"{runs.first}..{runs.last}"
+    command = command_line("koncli", "rerun", cron_job, "--run", span, "--from-start", "-n", namespace)
+    return Cause(
+        type="skipped",
+        text=sentences.skipped(runs),
+        object="",
+        needs_action=True,
+        blocks=(),
+        since_ms=None,
+        deadline_ms=None,
+        remedies=(
+            Remedy(f"once {cron_job} has no active Job, backfill what it has skipped", command, is_partial=True),
+        ),
+        advice=(
+            f"give the pods of {cron_job} a Mutex with konductor.io/acquire-mutex, in place of "
+            "concurrencyPolicy: Forbid; its runs then take turns"
+        ),
+        key=f"skipped {namespace} {cron_job}",
+    )
 
 
 def _key_of(root: Root, evidence: list[Any]) -> str:

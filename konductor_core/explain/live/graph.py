@@ -64,6 +64,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.models.holds import Hold
     from konductor_core.models.objects import Named
+    from konductor_core.pods.skipped_runs import SkippedRuns
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["WaitGraph"]
@@ -131,6 +132,11 @@ class WaitGraph:
     def failed_jobs(self) -> FailedJobs:
         """The Jobs that have failed, and the waits in which they did."""
         return FailedJobs(self._snapshot, self.defined, self.is_closed)
+
+    @property
+    def skipped_runs(self) -> tuple[SkippedRuns, ...]:
+        """The runs that CronJobs with `concurrencyPolicy: Forbid` have skipped, if the cluster was read."""
+        return self._snapshot.skipped_runs
 
     @cached_property
     def denied_pods(self) -> list[Obstacle]:

@@ -29,6 +29,7 @@ RootType = Literal[
     "absent",
     "paused",
     "stopped",
+    "skipped",
     "superseded",
     "room",
     "suspended",

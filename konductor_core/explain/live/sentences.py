@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status, Waiter
     from konductor_core.models.holds import Hold, HoldPod
+    from konductor_core.pods.skipped_runs import SkippedRuns
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
@@ -431,6 +432,15 @@ def failed_job(graph: WaitGraph, job: FailedJob) -> str:
 
 def _of_run(run: str) -> str:
     return f" (run {run})" if run else ""
+
+
+def skipped(runs: SkippedRuns) -> str:
+    """Describe the runs that a CronJob has skipped while one of its Jobs waits."""
+    which = f"run {runs.first}" if runs.first == runs.last else f"the runs {runs.first} to {runs.last}"
+    text = f"cronjob/{runs.cron_job} has skipped {which}, because job/{runs.job} waits and concurrencyPolicy is Forbid"
+    if runs.late:
+        text += f"; if that Job ends now, Kubernetes starts only the latest missed Job, of run {runs.late}"
+    return text
 
 
 def superseded(objects: Sequence[str]) -> str:

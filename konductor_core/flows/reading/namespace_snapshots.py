@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
+    from konductor_core.pods.skipped_runs import SkippedRuns
     from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.failed_jobs import JobFailure
     from konductor_core.values.origins import Origin
@@ -142,6 +143,8 @@ class NamespaceSnapshot:
     """The failed Jobs of the namespace, by name. koncli lists them in the cluster if a wait may involve one."""
     job_outcomes: dict[str, str] | None = None
     """The outcome of each Job of the namespace: `Complete`, `Failed`, or "" until it ends. None if none were listed."""
+    skipped_runs: tuple[SkippedRuns, ...] = ()
+    """The runs that CronJobs with `concurrencyPolicy: Forbid` have skipped. koncli reads them in the cluster."""
 
 
 def read_namespace_snapshot(
