@@ -245,8 +245,7 @@ class Documents:
         template = _mapping(_mapping(body, "spec"), "jobTemplate")
         metadata = _mapping(template, "metadata")
         annotations = {**_mapping(metadata, "annotations"), SCHEDULED: scheduled}
-        job = {**template, "metadata": {**metadata, "annotations": annotations}}
-        job = placed(job, self.namespaces.of(body))
+        job = placed({**template, "metadata": {**metadata, "annotations": annotations}}, self.namespaces.of(body))
         self.add_job(job_name(name, minute), job, where, "spec.jobTemplate", cron_job=name)
 
     def add_job(
