@@ -6,8 +6,6 @@ spec:
   schedule: "30 23 * * *"
   timeZone: Etc/UTC
   jobTemplate:
-    metadata:
-      labels: {stage: extract}
     spec:
       backoffLimit: 0
       template:
@@ -34,7 +32,7 @@ spec:
         metadata:
           annotations:
             konductor.io/run: "$(scheduled-6h:%Y-%m-%d)"
-            konductor.io/wait-for: job[stage=extract]
+            konductor.io/wait-for: cronjob/extract
             konductor.io/wait-timeout: 20h
         spec:
           restartPolicy: Never
