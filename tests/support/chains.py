@@ -61,6 +61,8 @@ class Chain(NamedTuple):
     """The stage that is an Indexed Job. Each of its two indexes has two tries."""
     has_deadlines: bool = True
     """False if `wait-timeout` ends each wait, as in a local run. Else some Jobs need `activeDeadlineSeconds`."""
+    selects_by_owner: bool = False
+    """True if CronJobs with a run select the Jobs before them by `cronjob/NAME`, and not by label."""
 
     @classmethod
     def random(cls, seed):
@@ -78,6 +80,7 @@ class Chain(NamedTuple):
             latch_timeout=choose.choice([0, 0, 280]),
             adds_late=choose.random() < 0.5,
         )
+        chain = chain._replace(selects_by_owner=seed % 2 == 0)
         is_indexed = choose.random() < 0.5
         return chain._replace(indexed=chain.broken or choose.choice(chain.stages)) if is_indexed else chain
 
@@ -188,6 +191,8 @@ class Chain(NamedTuple):
     def _wait(self, number):
         stage, mode = self.stages[number], {"wait-mode": self.wait_mode}
         selector = f"job[stage={stage}]" + ("" if self.has_cron_jobs else ":1")
+        if self.has_cron_jobs and self.has_run and self.selects_by_owner:
+            selector = f"cronjob/{stage}"
         return {
             Link.NAME: {"wait-for": f"job/{self.job_name(stage)}"},
             Link.SELECTOR: {"wait-for": selector},
@@ -276,6 +281,7 @@ ON_CLUSTER = {
         has_run=True,
         has_cron_jobs=True,
         indexed="extract",
+        selects_by_owner=True,
     ),
     "Jobs with deadlines": Chain(
         (Link.NAME, Link.WAITGROUP, Link.GATE_ON_JOB, Link.NAME),
