@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from prometheus_client.parser import text_string_to_metric_families
 
 from koncli.cluster.awaited_pods import PodReader
+from koncli.rerun.backfill import plan_of_run
 from koncli.rerun.plan import make_plan
 from koncli.rerun.state import ClusterState
 from koncli.screen.board import Board
@@ -56,7 +57,7 @@ class Night:
         specs = {_name_of(resource): resource["spec"] for chain in chains for resource in chain.resources()}
         for name, spec in specs.items():
             world.add_resource(name, spec, uid=f"uid-{name}")
-        for stage in chains[0].stages if chains[0].has_cron_jobs else ():
+        for stage in chains[0].stages if chains and chains[0].has_cron_jobs else ():
             create(world, ObjectRef("CronJob", "etl", stage), chains[0].cron_job(stage, POD_SPEC))
         await world.wait(5)
 
@@ -140,16 +141,24 @@ class Night:
 
     def repeated_jobs(self, name):
         """Return the Jobs that `koncli rerun job/NAME` would start."""
+        state = self._cluster_state("")
+        plan = make_plan(state, state.of_job(name), (), all_indexes=False, force=False)
+        return {start.job.name for start in plan.start}
 
+    def jobs_of_rerun(self, run):
+        """Return the Jobs that `koncli rerun --run RUN` would start."""
+        state = self._cluster_state(run)
+        return {start.job.name for start in plan_of_run(state, state.of_run(), all_indexes=False, force=False).start}
+
+    def _cluster_state(self, run):
         def by_name(plural):
             return {body["metadata"]["name"]: body for body in self.kubernetes.get("etl", plural)["items"]}
 
         api = SimpleNamespace(
             jobs=lambda: by_name("jobs"), cron_jobs=lambda: by_name("cronjobs"), pods=by_name("pods").values
         )
-        state = ClusterState(api, {}, self._world.k, "")
-        plan = make_plan(state, state.of_job(name), (), all_indexes=False, force=False)
-        return {start.job.name for start in plan.start}
+        api.latest_outcomes = dict  # the Jobs that have succeeded still exist
+        return ClusterState(api, {}, self._world.k, run)
 
     def alarms(self):
         """Return the warning Events, and the series that an alert reports after some minutes."""
