@@ -82,7 +82,7 @@ class Annotation(StrEnum):
 
     WAIT_FOR = (
         "wait-for",
-        "conditions like `job/name`, `cronjob/name`, `job[label=value]` or `kind.group/name=Condition`, several with commas",
+        "conditions like `job/name`, `cronjob/name`, `job[label=value]` or `kind.group/name=Condition`, with commas",
         (
             "Keeps the pod unscheduled until other resources are ready. With `job/migrate-42, service/db`, the pod "
             "starts once the Job is complete and the Service has a ready endpoint. If the Job fails, the pod keeps "

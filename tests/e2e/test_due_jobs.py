@@ -24,7 +24,8 @@ def times(namespace, name):
 
 
 def test_of_three_ticks_the_one_that_fails_holds_back_only_its_own_report_until_it_is_repaired(namespace):
-    first = (datetime.now(UTC) + timedelta(seconds=70)).replace(second=0, microsecond=0)
+    now = datetime.now(UTC)  # noqa: TID251 - the cluster runs on this machine's clock
+    first = (now + timedelta(seconds=70)).replace(second=0, microsecond=0)
     ticks = [first + timedelta(minutes=number) for number in range(3)]
     good, bad, later = numbers = [int(tick.timestamp()) // 60 for tick in ticks]
     bad_run = ticks[1].strftime(MINUTE)
