@@ -204,9 +204,8 @@ def _repair(app: App, api: KubernetesApi, named: _Subject, options: _Options) ->
                 chosen_names = [job.name for job in chosen]
                 replace.delete_jobs(api, saved, steps, chosen_names, state.now_ms, from_start=plan.from_start)
                 replace.reopen(client, plan, options.timeout)
-            replace.create_jobs(api, saved, state.graph, steps)
-        for job in plan.done:  # deleted Jobs that need no successor, so their saved files can go
-            saved.remove(job)
+            replace.create_jobs(api, state.graph, steps)
+        saved.remove([*(step.job.name for step in steps), *plan.done])
 
     # Report the result.
     if has_work and (dry_run or not named.last_run):

@@ -46,13 +46,14 @@ def delete_jobs(
     the Jobs that are made from CronJobs are saved too, because that rerun does not look for missing Jobs again.
     """
     failed = [step for step in steps if step.manifest and step.job.exists]
-    all_job_names = sorted({*chosen, *(step.job.name for step in steps)})
+    repair = sorted({*chosen, *(step.job.name for step in steps)})
     made = [step for step in steps if from_start and not step.job.uid]
     for step in (*failed, *made):
         job = step.job
         # Kueue's Workload may be gone when the rerun continues, so save the spec without Kueue's changes.
         body = {**job.body, "metadata": {**job.metadata, "uid": job.uid}, "spec": job.submitted_spec}
-        saved.write(SavedJob(body, step.dependents, all_job_names, job.work, now_ms, from_start, job.added_waits))
+        saved.write(SavedJob(body, step.dependents, repair, job.work, now_ms, from_start, job.added_waits))
+        repair = []
     for step in failed:
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
         # Deleting with the policy Orphan is not enough: the garbage collector may not know a new kind or object yet.
@@ -98,7 +99,7 @@ def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
         client.driver.run(start_again(keys_of(hold.lock), hold.record.holder, anew=anew))
 
 
-def create_jobs(api: KubernetesApi, saved: SavedJobs, graph: Graph, steps: Sequence[Replacement]) -> None:
+def create_jobs(api: KubernetesApi, graph: Graph, steps: Sequence[Replacement]) -> None:
     """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
     # A Job without a uid is made from its CronJob. It comes last, or it could take the quota of a Job that was deleted.
     steps = sorted(steps, key=lambda step: not step.job.uid)
@@ -113,7 +114,6 @@ def create_jobs(api: KubernetesApi, saved: SavedJobs, graph: Graph, steps: Seque
                 api.change_owners(
                     dependent, partial(with_job, dependent=dependent, job_name=step.job.name, job_uid=uid)
                 )
-        saved.remove(step.job.name)
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from koncli.rerun.ownership import Dependent
 from konductor_core.errors import KonductorError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from koncli.rerun.jobs import Json
 
@@ -30,7 +30,8 @@ class SavedJob:
     """The objects that the Job owned, and that pass to its successor."""
     repair: Sequence[str] = ()
     """The names of all Jobs that the same `koncli rerun` has chosen or replaces. If that command is interrupted, a
-    later rerun of any of them finds this Job by them, and replaces it too."""
+    later rerun of any of them finds the others by them, and replaces those too. Only the file that is written first
+    has the names, and that file is removed last."""
     work: str = ""
     """The name that the Job shares with the Jobs that repeat it. It is saved because it may come from the Job's pods,
     which the rerun deletes."""
@@ -48,6 +49,8 @@ class SavedJobs:
     def __init__(self, context: str, namespace: str, env: Mapping[str, str]) -> None:
         state = Path(env.get("XDG_STATE_HOME") or Path(env.get("HOME", ".")) / ".local/state")
         self._folder = state / "koncli" / "rerun" / f"{quote(context, safe='')}_{namespace}"
+        self._with_repair: set[str] = set()
+        """The Jobs whose files have names in `repair`."""
 
     def read(self) -> dict[str, SavedJob]:
         """Return the saved Jobs by name. Raises `KonductorError` for a damaged file."""
@@ -71,11 +74,14 @@ class SavedJobs:
             except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
                 message = f"{file} should have the Job of an interrupted rerun, but cannot be read: {error}"
                 raise KonductorError(message, hint="repair or remove the file") from None
+        self._with_repair = {name for name, job in saved.items() if job.repair}
         return saved
 
     def write(self, job: SavedJob) -> None:
         """Save a Job so that it outlasts a crash of the machine. Raises `KonductorError`."""
         name = job.body["metadata"]["name"]
+        if job.repair:
+            self._with_repair.add(name)
         rerun_fields = {
             "dependents": job.dependents,
             "repair": job.repair,
@@ -96,6 +102,7 @@ class SavedJobs:
             message = f"job/{name} cannot be saved in {self._folder}: {error.strerror}"
             raise KonductorError(message, hint="set XDG_STATE_HOME to a writable directory") from None
 
-    def remove(self, name: str) -> None:
-        """Forget a Job that has been replaced."""
-        (self._folder / f"{name}.json").unlink(missing_ok=True)
+    def remove(self, names: Iterable[str]) -> None:
+        """Forget Jobs that have been replaced, or need no successor."""
+        for name in sorted(names, key=lambda name: name in self._with_repair):
+            (self._folder / f"{name}.json").unlink(missing_ok=True)

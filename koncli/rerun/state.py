@@ -289,7 +289,8 @@ class ClusterState:
         they had failed in their waits.
         """
         names = {*(job.name for job in jobs), *more_names}
-        others = (name for name, saved in self.saved.items() if names.intersection(saved.repair) and name not in names)
+        repairs = (saved.repair for saved in self.saved.values() if not names.isdisjoint(saved.repair))
+        others = sorted(set().union(*repairs).intersection(self.saved) - names)
         return [*jobs, *(self.jobs[name] for name in others if name in self.jobs)]
 
     def _add_jobs(self) -> None:

@@ -1,5 +1,6 @@
 """`koncli rerun --from-start` with Jobs that must be made from their CronJobs."""
 
+import shutil
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
@@ -267,6 +268,20 @@ def test_a_name_that_another_run_has_taken_is_refused(pair):
 def test_more_than_a_hundred_jobs_start(pair):
     stage(pair, "extract", 1, more={"schedule": "*/12 * * * *"})
     assert len(backfill(pair)) == 121
+
+
+def test_the_files_of_a_backfill_grow_no_faster_than_its_jobs(pair):
+    def saved_bytes(step):
+        stage(pair, "extract", 1, more={"schedule": f"*/{step} 1-5 * * *"})
+        pair.changes, pair.interruption = 0, (1, False)
+        with pytest.raises(Unavailable):
+            backfill(pair)
+        folder = pair.saved("any").parent
+        size = sum(file.stat().st_size for file in folder.iterdir())
+        shutil.rmtree(folder)
+        return size
+
+    assert saved_bytes(6) < 10 * saved_bytes(60)
 
 
 def test_the_plan_marks_the_jobs_of_a_suspended_cron_job(pair, capsys):
