@@ -188,7 +188,11 @@ def _review_foreign(
     is_job = kind in JOB_MAKERS or has_job_fields
     policy = template.maker.get("restartPolicy") or ("OnFailure" if is_job else "Always")
     pod = {**template.body, "spec": {"restartPolicy": policy, **spec}}
-    metadata = {"name": document.id.partition("/")[2], "annotations": document.annotations if count == 1 else {}}
+    metadata = {
+        "name": document.id.partition("/")[2],
+        "annotations": document.annotations if count == 1 else {},
+        "ownerReferences": [{"kind": kind}],  # a selector without a count is refused only in a Job without an owner
+    }
     where = Template("Job" if is_job else "Workload")
     maker = {**template.maker, "template": pod}
     if kind == "JobSet":

@@ -1,13 +1,14 @@
 """Lists the existing CronJobs that start early from their second run on. The webhook refuses only new ones.
 
-`konductor_core.check.early_starts` has the two rules: a selector that is the same in every run, and a Barrier without
-keys between two CronJobs.
+There are two faults: a selector that is the same in every run (`konductor_core.check.selector_faults`), and a Barrier
+without keys between two CronJobs (`konductor_core.check.early_starts`).
 """
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.doctor.findings import doubtful
-from konductor_core.check.early_starts import CronJobBarriers, constant_selectors, shared_barriers, unkeyed_spec
+from konductor_core.check.early_starts import CronJobBarriers, shared_barriers, unkeyed_spec
+from konductor_core.check.selector_faults import Waiter
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.kube_objects import KubeObject
 
@@ -67,7 +68,7 @@ def early_cron_jobs(bodies: Iterable[Json]) -> Iterator[EarlyCronJob]:
             specs[listed.ref(Kind.BARRIER)] = spec
         elif listed.body["kind"] == "CronJob":
             users_of_barriers.append(CronJobBarriers.read(listed.body, listed.namespace, with_commands=True))
-            if selectors := constant_selectors(listed.body):
+            if selectors := Waiter.of("CronJob", listed.body).constant_selectors:
                 yield EarlyCronJob(listed.ref("CronJob"), f"waits for {', '.join(selectors)}", _SELECTOR_REMEDY)
 
     # One entry for each waiting CronJob names all its barriers, each with the CronJobs that arrive there.

@@ -1,12 +1,8 @@
-"""Finds the CronJobs that would wait only once, and from then on start on the work of an earlier run. Does no I/O.
+"""Finds the CronJobs that would wait at a Barrier only once, and then start on an earlier run's work. Does no I/O.
 
-Take a CronJob `report` that must follow each night's Job of a CronJob `extract`. Two obvious manifests work in the
-first night, and start the second report early:
-
-- `report` has `wait-for: job[stage=extract]` and no *run*, which is the annotation that names the night. The first
-  night's Job meets that selector again.
-- `extract` *arrives* at a Barrier, which means that the Barrier counts it, and `report` waits there. Unless the Barrier
-  is *keyed*, and so has a copy for each run, it is still open from the first night.
+Take a CronJob `report` that must follow each night's Job of a CronJob `extract`. `extract` *arrives* at a Barrier,
+which means that the Barrier counts it, and `report` waits there. That works in the first night. But unless the Barrier
+is *keyed*, and so has a copy for each *run* (the annotation that names the night), it is still open in the second.
 
 The webhook refuses the change that adds such a fault, `koncli check` reports it, and `koncli doctor` lists the existing
 ones. All three use this module.
@@ -14,20 +10,17 @@ ones. All three use this module.
 
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.check.commands import PROGRAM, steps_of
-from konductor_core.check.documents import annotations_of, items_in, list_in, mapping_in
+from konductor_core.check.documents import items_in, list_in, mapping_in
 from konductor_core.check.findings import finding
+from konductor_core.check.selector_faults import ANY_TIME, NAMING_RUNS, Waiter, replaced_alone
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput
 from konductor_core.models import BarrierSpec
-from konductor_core.models.wait_conditions import JobSelector
-from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.variables import TemplateVariables, Variables
-from konductor_core.values.cron import Schedule
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -40,45 +33,9 @@ __all__ = [
     "CronJobBarriers",
     "SharedBarrier",
     "barriers_between_cron_jobs",
-    "constant_selectors",
-    "selector_refusal",
     "shared_barriers",
     "unkeyed_spec",
 ]
-
-_ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
-"""Stands in for the scheduled time of a CronJob's Jobs."""
-_NAMING_RUNS: Final = "docs/every-night.md#name-the-run"
-
-
-def constant_selectors(cron_job: Json) -> list[str]:
-    """Return the selectors in a CronJob's `wait-for` that match the same Jobs in every run.
-
-    Those are the selectors without a variable, unless the CronJob has a run. An invalid `wait-for` has none.
-    """
-    labels, annotations = _labels_and_annotations(cron_job)
-    if Annotation.RUN in annotations:
-        return []
-    variables = TemplateVariables(labels, annotations, _ANY_TIME)
-    try:
-        conditions = _replaced(Annotation.WAIT_FOR, variables).conditions(Annotation.WAIT_FOR)
-    except InvalidInput:
-        return []
-    selectors = [str(condition) for condition in conditions if isinstance(condition, JobSelector)]
-    return [selector for selector in selectors if variables.restored(selector) == selector]
-
-
-def selector_refusal(cron_job: Json) -> str:
-    """Return why a CronJob with one of the `constant_selectors` is refused, and the remedies. Else return ""."""
-    selectors = constant_selectors(cron_job)
-    if not selectors:
-        return ""
-    return (
-        f"annotation {Annotation.WAIT_FOR}: the Jobs of an earlier run would meet {' and '.join(selectors)}, so this "
-        f"CronJob would start early from its second run on: add {_run_line(cron_job)} to the annotations of its pods "
-        f"and of the selected Jobs' pods (for schedules around midnight, see {_NAMING_RUNS}); to wait for a Job that "
-        f'runs only once, write job/NAME, or give both the same constant run, such as {Annotation.RUN}: "v1"'
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,27 +61,27 @@ class CronJobBarriers:
         With `with_commands`, the calls of koncli in commands and shell scripts count as waits and arrivals too. The
         webhook leaves them out, because it is not asked about a CronJob that has no annotation of Konductor.
         """
+        waiter = Waiter.of("CronJob", cron_job)
         waits = [
-            *_objects_in(Annotation.WAIT_BARRIER, cron_job, namespace),
-            *_objects_in(Annotation.WAIT_FOR, cron_job, namespace),
+            *_objects_in(Annotation.WAIT_BARRIER, waiter, namespace),
+            *_objects_in(Annotation.WAIT_FOR, waiter, namespace),
         ]
-        arrivals = _objects_in(Annotation.ARRIVE_BARRIER, cron_job, namespace)
+        arrivals = _objects_in(Annotation.ARRIVE_BARRIER, waiter, namespace)
 
-        steps = [step for command in _commands(cron_job) for step in steps_of(command, namespace)]
+        steps = [step for command in _commands(waiter.template) for step in steps_of(command, namespace)]
         arrivals_in_commands = [step.ref for step in steps if step.verb == "arrive"]
         if with_commands:
             waits += [step.ref for step in steps if step.verb == "wait"]
             arrivals += arrivals_in_commands
 
         metadata = mapping_in(cron_job, "metadata")
-        _, annotations = _labels_and_annotations(cron_job)
         return cls(
             ref=ObjectRef("CronJob", namespace, str(metadata.get("name") or metadata.get("generateName") or "")),
             waits=_barriers_among(waits),
             arrivals=_barriers_among(arrivals),
             possible_arrivals=_barriers_among([*arrivals, *arrivals_in_commands]),
-            run_line=_run_line(cron_job),
-            has_scheduled_run="$(scheduled" in str(annotations.get(Annotation.RUN)),
+            run_line=waiter.run_line,
+            has_scheduled_run="$(scheduled" in str(waiter.annotations.get(Annotation.RUN)),
         )
 
 
@@ -149,7 +106,7 @@ class SharedBarrier(NamedTuple):
         if not (self.waiter.has_scheduled_run and self.arriver.has_scheduled_run):
             text += (
                 f", and {self.waiter.run_line} in the annotations of both CronJobs' pods (for schedules around "
-                f"midnight, see {_NAMING_RUNS})"
+                f"midnight, see {NAMING_RUNS})"
             )
         return (
             f"{text}; keyed cannot be changed, so an existing Barrier must be deleted and created again between two "
@@ -204,38 +161,14 @@ def barriers_between_cron_jobs(search: Search) -> Iterator[Finding]:
             yield finding(documents[fault.waiter.ref], (fault.barrier.name,), text)
 
 
-def _pod_template(cron_job: Json) -> Json:
-    template = cron_job
-    for key in ("spec", "jobTemplate", "spec", "template"):
-        template = mapping_in(template, key)
-    return template
-
-
-def _labels_and_annotations(cron_job: Json) -> tuple[Json, Json]:
-    """Return the labels and the annotations of a CronJob's pods."""
-    template = _pod_template(cron_job)
-    return mapping_in(mapping_in(template, "metadata"), "labels"), annotations_of(template)
-
-
-def _replaced(annotation: Annotation, variables: Variables) -> AnnotationValues:
-    """Return one annotation with values in place of its variables; none if it has no effect. Raises `InvalidInput`.
-
-    Each annotation is read alone, so that a CronJob has the same faults before and after the repair of another one.
-    """
-    written = AnnotationValues(variables.annotations)
-    if annotation not in written or not written.flag(Annotation.INJECT, default=True):
-        return AnnotationValues({})
-    return AnnotationValues({annotation: variables.value_of(annotation)})
-
-
-def _objects_in(annotation: Annotation, cron_job: Json, namespace: str) -> list[ObjectRef]:
+def _objects_in(annotation: Annotation, cron_job: Waiter, namespace: str) -> list[ObjectRef]:
     """Return the objects in `arrive-barrier` or `wait-barrier`, or those whose opening `wait-for` waits for.
 
     A variable gets the template's value. If one has a value only in real pods, the variables get placeholders.
     """
     for variables in (Variables, TemplateVariables):
         with suppress(InvalidInput):
-            values = _replaced(annotation, variables(*_labels_and_annotations(cron_job), _ANY_TIME))
+            values = replaced_alone(annotation, variables(cron_job.labels, cron_job.annotations, ANY_TIME))
             targets = [target for target, _ in values.targets_with_timeouts(Annotation.WAIT_BARRIER)]
             targets += values.targets(Annotation.ARRIVE_BARRIER)
             refs = [ObjectRef(Kind.BARRIER, namespace, name) for name, _ in targets]
@@ -245,9 +178,9 @@ def _objects_in(annotation: Annotation, cron_job: Json, namespace: str) -> list[
     return []
 
 
-def _commands(cron_job: Json) -> Iterator[list[str]]:
-    """Yield the command line of each container of a CronJob's pods that mentions koncli."""
-    pod_spec = mapping_in(_pod_template(cron_job), "spec")
+def _commands(template: Json) -> Iterator[list[str]]:
+    """Yield the command line of each container of a pod template that mentions koncli."""
+    pod_spec = mapping_in(template, "spec")
     for container in (*items_in(pod_spec, "initContainers"), *items_in(pod_spec, "containers")):
         words = [str(word) for field in ("command", "args") for word in list_in(container, field)]
         if any(PROGRAM in word for word in words):
@@ -256,19 +189,6 @@ def _commands(cron_job: Json) -> Iterator[list[str]]:
 
 def _barriers_among(refs: Iterable[ObjectRef]) -> frozenset[ObjectRef]:
     return frozenset(ref.parent for ref in refs if ref.kind == Kind.BARRIER)
-
-
-def _run_line(cron_job: Json) -> str:
-    """Return the annotation with the shortest run that differs from each of a CronJob's starts to the next.
-
-    The date alone would not do for an hourly CronJob: its second Job of the day would start early.
-    """
-    time_format = "%Y-%m-%dT%H%M"
-    with suppress(ValueError, LookupError, OSError):  # a schedule such as `@every 90m`
-        fields = Schedule.parse(str(mapping_in(cron_job, "spec").get("schedule")), "").fields
-        if len(fields.minutes) == 1:
-            time_format = "%Y-%m-%d" if len(fields.hours) == 1 else "%Y-%m-%dT%H"
-    return f'{Annotation.RUN}: "$(scheduled:{time_format})"'
 
 
 def _name_for(cron_job: ObjectRef, home: str) -> str:

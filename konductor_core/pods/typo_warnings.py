@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import quoted
 from konductor_core.models.gate import WORKLOADS
-from konductor_core.models.wait_conditions import StatusField, ends_in_selector, is_in_redis, split_at_commas
+from konductor_core.models.wait_conditions import StatusField, is_in_redis
 from konductor_core.pods.annotation_values import AnnotationValues
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
+from konductor_core.pods.variables import need_schedule
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.identity import Kind
 from konductor_core.values.references import amount_doubt, key_doubt, split_timeout
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.pods.variables import TemplateVariables
 
-__all__ = ["kind_doubt", "run_warnings", "selector_warnings", "typo_warnings"]
+__all__ = ["forbid_warnings", "kind_doubt", "run_warnings", "typo_warnings"]
 
 _LOWEST_PORT: Final = 80
 """From this number on, the value of a Service's condition is more likely meant as a port."""
@@ -46,24 +47,20 @@ def typo_warnings(annotations: Mapping[str, str]) -> list[str]:
     return sorted(warnings)
 
 
-def selector_warnings(written: Mapping[str, str]) -> list[str]:
-    """Return a warning for each selector of Jobs that is the same in every run, so that old Jobs would meet it.
+def forbid_warnings(spec: Mapping[str, object], requested: ParsedAnnotations, written: Mapping[str, str]) -> list[str]:
+    """Return a warning if the pods of a CronJob with `concurrencyPolicy: Forbid` wait for work of their own run.
 
-    `written` are the annotations before their variables are replaced.
+    `spec` is the workload's, and `written` are its pods' annotations before their variables are replaced. A wait for a
+    Service gets no warning, because it would hold back the later Jobs too.
     """
-    # The webhook adds the annotation `status` when it replaces the variables. In such a pod, a selector that had
-    # `$(label:version)` would look like a constant one.
-    if Annotation.RUN in written or Annotation.STATUS in written:
+    waits_for_run = requested.waits or any(_can_depend_on_run(condition) for condition in requested.conditions)
+    if spec.get("concurrencyPolicy") != "Forbid" or not waits_for_run or not need_schedule(written):
         return []
-    parts = split_at_commas(str(written.get(Annotation.WAIT_FOR, "")))
-    lines = (line for part in parts for line in part.split("\n"))
-    return [
-        f"annotation {Annotation.WAIT_FOR}: the Jobs of the last run would also meet {line.strip()}; give the pod and "
-        f"the Jobs the same {Annotation.RUN}, or select a version as in version=$(label:version)"
-        for line in lines
-        # A selector is written as in `jobs[app=shop]`.
-        if ends_in_selector(line.partition("]")[0]) and "$(" not in line
-    ]
+    text = (
+        "with concurrencyPolicy: Forbid, Kubernetes skips all later runs while one Job waits, as after a failure of "
+        f"the awaited work: leave it out, and keep the runs apart with {Annotation.ACQUIRE_MUTEX}"
+    )
+    return [text]
 
 
 def run_warnings(app: ParsedAnnotations, variables: TemplateVariables) -> list[str]:

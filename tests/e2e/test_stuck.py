@@ -96,7 +96,7 @@ TABLE = {
         replaced="pod/misspelt",
         fix=(annotated("misspelt", "true", wait_for="job/migrate"),),
     ),
-    "selector": Stuck({"wait_for": "job[stage=x]"}, "matches no Job", "apply the missing Jobs", fix=(SELECTED,)),
+    "selector": Stuck({"wait_for": "job[stage=x]:1"}, "matches no Job", "apply the missing Jobs", fix=(SELECTED,)),
     "finished": missing("job/ends=Finished", job("ends", "exit 1", {})),
     "pod": missing("pod/other=Succeeded", annotated("other", "true")),
     "service": missing("service/db", service("db", "deployment")),

@@ -91,7 +91,7 @@ def test_the_manifests_and_the_pods_of_a_run_give_each_link_one_arrow(local: Loc
         konductor("Barrier", "loaded", expected=1, keyed=True),
         step("extract", "koncli once run setup -- sleep 600"),
         step("load", acquire_mutex="db", arrive_barrier="loaded"),
-        step("report", wait_for="job[stage=extract]"),
+        step("report", wait_for="job[stage=extract]:1"),
         step("publish", wait_for="barrier/loaded"),
         args=("--ui",),
     )

@@ -14,11 +14,11 @@ from konductor_webhook.admit import mutate, validate
 from konductor_webhook.kube import shared_barriers
 from konductor_webhook.kube.cluster import ApiError, Cluster
 from konductor_webhook.kube.references import ObjectLookup
-from konductor_webhook.review import Request
+from konductor_webhook.review import Request, Verdict
 from tests.webhook.api import cluster_of
 from tests.webhook.cluster import _resource, api_with
 from tests.webhook.jobs import CRON_JOBS
-from tests.webhook.pods import DEFAULTS, pod
+from tests.webhook.pods import DEFAULTS
 from tests.webhook.serving import review, serving
 
 if TYPE_CHECKING:
@@ -132,10 +132,88 @@ def test_an_update_is_refused_only_if_the_cron_job_had_no_constant_selector(befo
 def test_the_jobs_and_pods_of_such_a_cron_job_are_admitted():
     spec = cron_job("report", wait_for=SELECTOR)["spec"]["jobTemplate"]["spec"]
     owner = {"ownerReferences": [{"kind": "CronJob", "name": "report", "uid": "u", "controller": True}]}
-    for metadata in ({}, owner, {"annotations": {FIRST_CREATED: "2026-12-14T23:30:00Z"}}):
-        assert refusal({"kind": "Job", "metadata": {"name": "report-1", **metadata}, "spec": spec}) == ""
-    request = Request("", ("", "Pod"), "CREATE", "etl", "", "", pod({"wait-for": SELECTOR}), {})
-    assert mutate(request, DEFAULTS).refusal is None
+    assert refusal({"kind": "Job", "metadata": {"name": "report-1", **owner}, "spec": spec}) == ""
+
+
+# A selector that does not say which Jobs to expect
+
+
+def workload(kind: str, metadata: Json | None = None, **ours: str) -> Json:
+    template = cron_job("w", **ours)["spec"]["jobTemplate"]["spec"]["template"]
+    if kind == "CronJob":
+        return changed(cron_job("w", **ours), "metadata", **metadata or {})
+    if kind == "Pod":
+        return {"kind": kind, **changed(template, "metadata", name="w", **metadata or {})}
+    return {"kind": kind, "metadata": {"name": "w", **(metadata or {})}, "spec": {"template": template}}
+
+
+def verdict_on(new: Json, old: Json | None = None) -> Verdict:
+    group = {"Pod": "", "Deployment": "apps"}.get(new["kind"], "batch")
+    request = Request("", (group, new["kind"]), "UPDATE" if old else "CREATE", "etl", "", "", new, old or {})
+    return (mutate if new["kind"] == "Pod" else validate)(request, DEFAULTS)
+
+
+@pytest.mark.parametrize(
+    "kinds, wait_for, run, text",
+    [
+        ("Job Pod", f"job[a=b]:2, {SELECTOR}", "1", f"{SELECTOR} has no count"),
+        ("Job Pod", "job[v=$(label:source)]=Finished", "", "job[v=$(label:source)] has no count"),
+        ("Job Pod CronJob", f"{SELECTOR}=Finished:1", "1", ""),
+        ("Deployment CronJob", SELECTOR, "1", ""),
+        ("Job Pod Deployment", "cronjob/extract", "2026-12-14", ""),
+        ("Job Pod Deployment", "cronjob/extract:1", "", ""),
+        ("Job Pod Deployment", "service/db, cj/extract", "", 'such as konductor.io/run: "2026-12-14"'),
+        ("Job CronJob", "cronjob/extract", DAY, ""),
+        (
+            "CronJob",
+            "cronjob/$(label:source)",
+            "",
+            f'no run, so no pod would ever start: write konductor.io/run: "{DAY}"',
+        ),
+        ("CronJob", "cronjob/extract", "$(scheduled:%m-%d)", "lacks the scheduled time from the year down"),
+        ("CronJob", "cronjob/extract:1", "$(scheduled:%m-%d)", ""),
+        ("CronJob", "cronjob/extract:1", "", "an earlier run would meet cronjob/extract"),
+    ],
+)
+def test_a_selector_needs_a_count_or_due_jobs(kinds, wait_for, run, text):
+    for kind in kinds.split():
+        refused = verdict_on(workload(kind, wait_for=wait_for, **({"run": run} if run else {}))).refusal or ""
+        assert (bool(refused), text in refused) == (bool(text), True), kind
+
+
+@pytest.mark.parametrize("wait_for", [SELECTOR, "cronjob/extract"])
+def test_only_the_change_that_adds_such_a_selector_is_refused(wait_for):
+    owned = {"ownerReferences": [{"kind": "Workflow", "name": "w", "uid": "u", "controller": True}]}
+    rerun = {"annotations": {FIRST_CREATED: "2026-12-14T23:30:00Z"}}
+    job = workload("Job", wait_for=wait_for)
+    assert verdict_on(job, workload("Job", wait_for="job/extract")).refusal
+    admitted = [
+        verdict_on(changed(job, "spec", suspend=True), job),
+        verdict_on(workload("Job", owned, wait_for=wait_for)),
+        verdict_on(workload("Job", rerun, wait_for=wait_for)),
+        verdict_on(workload("Pod", owned, wait_for=wait_for)),
+    ]
+    assert [(verdict.refusal, len(verdict.warnings)) for verdict in admitted] == [(None, 1)] * 4
+    assert verdict_on(workload("Pod", wait_for=wait_for, status="restored from a backup")).refusal is None
+
+
+@pytest.mark.parametrize(
+    "annotations, is_warned",
+    [
+        ({"wait_for": "cronjob/extract", "run": DAY}, True),
+        ({"wait_barrier": f"b/{DAY}"}, True),
+        ({"wait_for": "service/db", "run": DAY}, False),
+        ({"wait_for": "job/setup"}, False),
+        ({"acquire_mutex": "m", "run": DAY}, False),
+    ],
+    ids=str,
+)
+def test_forbid_gets_a_warning_if_the_pods_wait_for_their_run(annotations, is_warned):
+    allowing = cron_job("report", **annotations)
+    forbidding = changed(allowing, "spec", concurrencyPolicy="Forbid")
+    assert verdict_on(allowing).warnings == ()
+    for old in (None, allowing):
+        assert ["skips all later runs" in text for text in verdict_on(forbidding, old).warnings] == [True] * is_warned
 
 
 # A Barrier without keys between two CronJobs

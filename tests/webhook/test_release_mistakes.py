@@ -39,7 +39,7 @@ def warnings(document):
     ],
 )
 def test_a_variable_needs_a_value_from_the_template_or_its_controller(kind, spec, variable, is_missing):
-    document = workload(kind, "web", spec, wait_for=f"job[version=$({variable})]", run=f"$({variable})")
+    document = workload(kind, "web", spec, wait_for=f"job[version=$({variable})]:1", run=f"$({variable})")
     document["spec"]["template"]["metadata"]["labels"]["empty"] = ""
     named = variable.replace(":", " ")
     assert [named in warning for warning in warnings(document)] == [True] * is_missing

@@ -66,10 +66,10 @@ def test_a_service_that_is_written_as_an_address_is_warned_of():
 @pytest.mark.parametrize(
     "annotations, is_warned",
     [
-        ({"wait-for": "service/db, job[app=shop,component=migrate]"}, True),
+        ({"wait-for": "service/db, job[app=shop,component=migrate]:1"}, True),
         ({"wait-for": "job/m-$(label:version), job[app=shop]:3"}, True),
-        ({"wait-for": "job[app=shop,version=$(label:version)]"}, False),
-        ({"wait-for": "job[app=shop]", "run": "v1"}, False),
+        ({"wait-for": "job[app=shop,version=$(label:version)]:1"}, False),
+        ({"wait-for": "job[app=shop]:1", "run": "v1"}, False),
         ({"wait-for": "barrier/b/x[1]"}, False),
     ],
 )

@@ -5,9 +5,9 @@
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.check.selector_faults import Waiter
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import MIRROR_LABEL, SIDECAR_DROPPED
-from konductor_core.pods.typo_warnings import selector_warnings
+from konductor_core.pods.annotations import MIRROR_LABEL, SIDECAR_DROPPED, Annotation
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.kube_objects import KubeObject, KubePod
 from konductor_core.values.shapes import mapping, text
@@ -17,7 +17,13 @@ from konductor_webhook.injection.placement import is_ours
 from konductor_webhook.review import Request, Verdict, difference
 from konductor_webhook.validation.gate_cycles import refuse_cycle, search_from, targets_of
 from konductor_webhook.validation.objects import check_deletion, check_object
-from konductor_webhook.validation.templates import TEMPLATES, inspect, is_made_by_workload, misplaced
+from konductor_webhook.validation.templates import (
+    TEMPLATES,
+    added_selector_fault,
+    inspect,
+    is_made_by_workload,
+    misplaced,
+)
 
 if TYPE_CHECKING:
     from konductor_core.conditions.cycles import CycleSearch
@@ -76,9 +82,14 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
         return Verdict(refusal=injection.ambiguity)
     if injection.false_arrival and not is_made_by_workload(request.object):
         return Verdict(refusal=injection.false_arrival)
+    own_warnings = []
+    # A pod with the annotation `status` was admitted before. It is restored from a backup or reviewed a second time,
+    # and its variables are replaced, so that each of its selectors would look constant.
+    if injection.requested.conditions and Annotation.STATUS not in KubeObject(request.object).annotations:
+        if refusal := added_selector_fault("Pod", request.object, {}):
+            return Verdict(refusal=refusal)
+        own_warnings += Waiter.of("Pod", request.object).warnings()
     patch = tuple(difference(request.object, injection.pod))
-    annotations = KubeObject(request.object).annotations if injection.requested.conditions else {}
-    own_warnings = list(selector_warnings(annotations))
     if injection.false_arrival:
         own_warnings.append(injection.false_arrival)
     warnings = (*injection.warnings, *(f"konductor: {warning}" for warning in own_warnings))

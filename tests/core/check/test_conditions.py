@@ -109,7 +109,7 @@ def test_a_key_of_an_object_without_keys_is_reported(annotation, kind, spec, lab
         [job("a", wait_for="job/x:4"), job("x", {"completions": 4})],
         [job("a", wait_for="job/x:3"), job("x", {"parallelism": 3})],
         [job("a", wait_for="job/x"), job("x"), generated("x")],
-        [job("a", wait_for="job[app=x]", run="1"), job("x", run="1") | {"metadata": {"generateName": "x"}}],
+        [job("a", wait_for="job[app=x]:1", run="1"), job("x", run="1") | {"metadata": {"generateName": "x"}}],
         [job("a", wait_for="pod/x=Succeeded"), pod("Never")],
         [
             job("a", wait_for="lease/x"),

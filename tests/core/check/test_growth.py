@@ -41,7 +41,7 @@ def runs_of_one_selector(count):
 
 
 def unmet_selectors(count):
-    return (job(f"l{n}", wait_for=f"job[stage=s{n}]") for n in range(count))
+    return (job(f"l{n}", wait_for=f"job[stage=s{n}]:1") for n in range(count))
 
 
 def missing_jobs(count):

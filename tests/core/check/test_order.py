@@ -54,7 +54,10 @@ BARRIER, ARRIVES = konductor("Barrier", "done", expected=1), job("load", arrive_
             [hook(job("a", wait_barrier="done"), "pre-install"), hook(BARRIER, "pre-install", -1), ARRIVES],
             "barrier/done, which needs job/load",
         ),
-        ([hook(job("a", wait_for="job[app=migrate]", run="1"), "pre-install"), job("migrate", run="1")], "job/migrate"),
+        (
+            [hook(job("a", wait_for="job[app=migrate]:1", run="1"), "pre-install"), job("migrate", run="1")],
+            "job/migrate",
+        ),
         ([wave(NEEDS_DB, 0, "PreSync"), DB, SERVICE], "which Argo CD creates only after job/migrate has ended"),
         ([wave(WEB, 1), wave(MIGRATE, 2)], "after deployment/web is ready: give job/migrate a lower wave"),
         ([wave(WEB, -1), MIGRATE], "a lower wave"),

@@ -211,13 +211,13 @@ MERGE = job("merge", wait_for="job[stage=extract]:2", run="1")
     "documents, answer, text",
     [
         ([MERGE, *extracts("a", "b")], "fine", ""),
-        ([job("merge", wait_for="job[app=a]", run="1"), job("a", run="1")], "fine", ""),
+        ([job("merge", wait_for="job[app=a]:1", run="1"), job("a", run="1")], "fine", ""),
         ([MERGE, *extracts("a")], "unknown", "only 1 Job with these labels and the run 1"),
         ([MERGE, *extracts("a", "b", run="2")], "unknown", "no Job with these labels and the run 1"),
         ([labelled(MERGE, stage="extract"), *extracts("a")], "unknown", "only 1 Job with these labels"),
         ([labelled(MERGE, stage="extract"), *extracts("a", "b")], "fine", ""),
         ([MERGE, *extracts("a", "b", wait_for="job/merge")], "never", "waits for job/merge"),
-        ([job("merge", wait_for="job[stage=extract]"), *extracts("a")], "fine", "the last run would also meet"),
+        ([job("merge", wait_for="job[stage=extract]:1"), *extracts("a")], "fine", "the last run would also meet"),
         ([MERGE, *extracts("a", "b"), labelled(job("c"), stage="extract")], "fine", "does not wait for job/c"),
         ([job("a", wait_for="deploy/db={.status.replicas}=0"), server("db", 0)], "unknown", "cannot judge"),
         ([MERGE, *extracts("a"), *extracts("b", spec=TTL)], "fine", ""),
@@ -247,7 +247,7 @@ def test_it_knows_selectors_and_ends_and_says_what_it_cannot_judge(documents, an
 
 
 def test_each_waiter_of_one_selector_is_told_of_its_own_run():
-    waiters = [job(f"w{run}", wait_for="job[stage=extract]", run=run) for run in "12"]
+    waiters = [job(f"w{run}", wait_for="job[stage=extract]:1", run=run) for run in "12"]
     assert [warning[-5:] for warning in report_of(waiters).warnings] == ["run 1", "run 2"]
 
 

@@ -30,7 +30,7 @@ def migrate(own=None, spec=None):
         ([web("job[release=2]:3"), migrate(), job("seed", run="2")], "only 2 Jobs"),
         ([web("job[app=migrate]"), job("migrate")], "job/migrate has no run"),
         ([web("job[app=migrate]"), job("migrate", run="1")], "job/migrate has the run 1"),
-        ([job("migrate", wait_for="job[app=migrate]", run="2")], "never selects the pod's own Job"),
+        ([job("migrate", wait_for="job[app=migrate]:1", run="2")], "never selects the pod's own Job"),
         ([web(), migrate(PRE | DELETED)], "hook-succeeded deletes before Helm"),
         ([web("job[app=migrate]"), migrate(PRE | DELETED)], "hook-succeeded deletes before Helm"),
         ([web("job[release=2]:2"), migrate(PRE | DELETED), job("seed", run="2")], "deletes before"),
@@ -115,7 +115,7 @@ def test_a_hook_that_no_upgrade_repeats_is_missing_in_the_next_run(condition):
     [
         ("job/migrate, job/migrate=Failed", True),
         ("job/migrate=Active, shop/job/migrate=Finished", True),
-        ("job[app=migrate], job/migrate=Failed", True),
+        ("job[app=migrate]:1, job/migrate=Failed", True),
         ("mutex/m, mutex/m=Locked", True),
         ("pod/p={.status.phase}=Running, pod/p={.status.phase}=Failed", True),
         ("pod/p={.status.phase}=Running, pod/p={.status.qosClass}=Burstable, pod/p, pod/p=Running", False),

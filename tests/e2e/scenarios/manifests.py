@@ -133,7 +133,7 @@ class Manifests:
         if self.host != self.namespace:
             annotations["acquire-namespace"] = self.host
         if step.awaits_job:
-            by_label = f"job[step={scenario.deploy.name}]"  # a Job has the labels of its template
+            by_label = f"job[step={scenario.deploy.name}]:1"  # a Job has the labels of its template
             annotations["wait-for"] = by_label if scenario["behind"] == "selector" else step.waits_for
         elif step.waits_for:
             annotations[f"wait-{scenario['behind']}"] = "deployed"

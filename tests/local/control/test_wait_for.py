@@ -63,8 +63,8 @@ async def test_a_pod_waits_until_the_job_of_its_run_has_succeeded_and_each_state
 @pytest.mark.parametrize(
     "wait_for, phase, waiting",
     [
-        ("job[job-name=migrate]", "Complete", ["other"]),
-        ("job[job-name=migrate]", "Failed", ["migrate", "other"]),
+        ("job[job-name=migrate]:1", "Complete", ["other"]),
+        ("job[job-name=migrate]:1", "Failed", ["migrate", "other"]),
         ("job[job-name=migrate]:2", "Complete", ["migrate", "other"]),
         ("job/migrate=Finished", "Failed", ["other"]),
         ("pod/other={.status.phase}=Pending", "", ["migrate", "other"]),
@@ -175,7 +175,7 @@ def test_a_wait_in_vain_starts_nothing_and_is_reported(local, *, name, annotatio
     assert (done.code, done.said(), text in done.out) == (code, [], True), done
 
 
-@pytest.mark.parametrize("wait_for", ["job/migrate=Finished", "job[job-name=migrate]=Finished"])
+@pytest.mark.parametrize("wait_for", ["job/migrate=Finished", "job[job-name=migrate]=Finished:1"])
 def test_a_job_that_waits_for_any_end_runs_before_the_failure_ends_the_run(local, wait_for):
     done = local.run(
         job("migrate", "false", job={"backoffLimit": 0}),
@@ -186,7 +186,7 @@ def test_a_job_that_waits_for_any_end_runs_before_the_failure_ends_the_run(local
 
 
 async def test_a_selector_leaves_out_the_pods_own_job(any_server, tmp_path, monkeypatch):
-    async with judging(any_server, tmp_path, "job[job-name=migrate]", "migrate") as run:
+    async with judging(any_server, tmp_path, "job[job-name=migrate]:1", "migrate") as run:
         run.job.phase = "Complete"
         monkeypatch.setattr(type(run.job), "pods", [run.cluster.bare.pop()])
         assert await run.waiting() == ["migrate"]

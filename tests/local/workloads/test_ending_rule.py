@@ -39,7 +39,7 @@ ALERT = work("alert", {"job/fetch=Failed": "failed"})
         ([FETCH, work("alert", {"job/fetch=Failed": "met"}, is_done=True)], True),
         ([FETCH, work("other"), tidy("job/other")], False),
         ([FETCH, LOAD, tidy("job/load=Finished")], True),
-        ([FETCH, LOAD, tidy("job[app=load]=Finished")], True),
+        ([FETCH, LOAD, tidy("job[app=load]=Finished:1")], True),
         ([FETCH, tidy("job/last=Finished"), work("last", {"job/load": "pending"}), LOAD], True),
         ([FETCH, LOAD._replace(unmet=[*LOAD.unmet, []]), tidy("job/load=Finished")], False),
         ([FETCH, LIMITED, work("tidy", {"job/load=Finished": "pending"})], False),

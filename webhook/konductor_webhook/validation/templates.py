@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core import errors
 from konductor_core.check.check import check_alone
-from konductor_core.check.early_starts import selector_refusal
+from konductor_core.check.selector_faults import REFUSALS, Waiter
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan
-from konductor_core.pods.typo_warnings import run_warnings, selector_warnings
+from konductor_core.pods.typo_warnings import forbid_warnings, run_warnings
 from konductor_core.pods.variables import TemplateVariables, missing_values
 from konductor_core.rules.schedules import FIRST_CREATED
 from konductor_core.values.kube_objects import KubeObject
@@ -38,6 +38,7 @@ __all__ = [
     "TEMPLATES",
     "Template",
     "acquire_namespace",
+    "added_selector_fault",
     "inspect",
     "is_known",
     "is_made_by_workload",
@@ -94,7 +95,7 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         if _adds(attrgetter("false_arrival"), where, document, old, defaults):
             raise InvalidInput(f"{'.'.join(where.template)}: {injection.false_arrival}")
         warnings.append(injection.false_arrival)
-    if where.kind == "CronJob" and (refusal := selector_refusal(document)) and not selector_refusal(old):
+    if refusal := added_selector_fault(where.kind, document, old):
         raise InvalidInput(f"{'.'.join(where.template)}: {refusal}")
 
     if injection.requested.inject:  # the pods have not opted out
@@ -103,7 +104,8 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
         warnings += run_warnings(injection.requested, variables)
     if injection.requested.asks:  # the pods wait, acquire, arrive, or want the local API
-        warnings += selector_warnings(template.annotations)
+        warnings += Waiter.of(where.kind, document).warnings()
+        warnings += forbid_warnings(KubeObject(document).spec, injection.requested, template.annotations)
         warnings += _workload_warnings(where, injection.requested, _at(document, where.maker))
         # What a LimitRange or ResourceQuota would refuse, and what `koncli check` finds in this workload alone.
         warnings += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
@@ -144,6 +146,22 @@ def _adds(fault: Callable[[Injection], str], where: Template, document: Json, ol
     except InvalidInput:  # this update repairs another fault
         return False
     return not fault(earlier)
+
+
+def added_selector_fault(kind: str, document: Json, old: Json) -> str:
+    """Return the refusal of a fault in the selectors of a workload or a pod, if this request adds it. Else "".
+
+    What a workload, an operator or `koncli rerun` creates adds no fault, because no author would see the refusal. An
+    operator's CronJob is refused nevertheless, as it would otherwise start early in silence.
+    """
+    new = KubeObject(document)
+    if FIRST_CREATED in new.annotations or (new.controller and kind != "CronJob"):
+        return ""
+    for refusal_of in REFUSALS:
+        refusal = refusal_of(Waiter.of(kind, document))
+        if refusal and not refusal_of(Waiter.of(kind, old)):
+            return refusal
+    return ""
 
 
 def missing_value_warning(value: str) -> str:
@@ -199,7 +217,8 @@ def _at(document: Json, path: tuple[str, ...]) -> Json:
 def _checked_parts(where: Template, document: Json) -> tuple[object, ...]:
     """Return the parts of a workload whose change calls for a new check. Scaling it changes none of them."""
     spec = {key: value for key, value in _at(document, where.maker).items() if key != "replicas"}
-    return spec, mapping(mapping(document, "metadata"), "annotations", "metadata.")
+    concurrency_policy = mapping(document, "spec").get("concurrencyPolicy")
+    return spec, concurrency_policy, mapping(mapping(document, "metadata"), "annotations", "metadata.")
 
 
 def _workload_warnings(where: Template, requested: ParsedAnnotations, maker: Json) -> list[str]:
