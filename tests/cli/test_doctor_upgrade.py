@@ -163,6 +163,37 @@ def test_only_a_cron_job_without_a_run_is_listed_for_a_constant_selector():
     ) == {"cronjob/report": "waits for job[stage=extract]"}
 
 
+def test_selectors_without_a_count_are_listed_with_what_they_would_await():
+    def cron_job(name: str, run: str = "$(scheduled:%Y-%m-%d)", **annotations: str) -> Json:
+        pods = template(run=run, **annotations)
+        pods["metadata"]["labels"] = {"stage": name.partition("-")[0]}
+        return body(f"CronJob/{name}", {"schedule": "@daily", "jobTemplate": {"spec": {"template": pods}}})
+
+    selecting = template(wait_for="job[stage=extract]")
+    recurs = "cronjob/fetch has the run 'v1', which lacks the scheduled time from the year down"
+    assert listed(
+        *(cron_job("extract-eu"), cron_job("extract-us"), cron_job("fetch", "v1")),
+        cron_job("report", wait_for="job[stage=extract]"),
+        cron_job("mail", wait_for="job[stage=fetch], job[stage=mail]"),
+        cron_job("counting", wait_for="job[stage=extract]:1"),
+        cron_job("recurring", "v1", wait_for="job[stage=fetch]"),
+        workload("Job/merge", selecting),
+        workload("Job/ignored", selecting, "off"),
+        workload("Job/report-1", selecting, owner="CronJob/report"),
+        workload("Deployment/web", selecting),
+        admitted("merge-a", selecting, owner="Job/merge"),
+        admitted("alone", selecting),
+    ) == {
+        "cronjob/report": {"due-jobs": "job[stage=extract] awaits cronjob/extract-eu and cronjob/extract-us"},
+        "cronjob/mail": {
+            "due-jobs": f"job[stage=fetch] would block, because {recurs}; "
+            "job[stage=mail] would block, because it selects no CronJob"
+        },
+        "job/merge": {"selector-counts": "job[stage=extract]"},
+        "pod/alone": {"selector-counts": "job[stage=extract]"},
+    }
+
+
 @pytest.fixture
 def kubectl(tmp_path) -> Kubectl:
     return Kubectl(tmp_path / "kubectl")

@@ -23,6 +23,14 @@ class Change(Enum):
         "in new pods, a lock of the local API without ttl lasts until it is released or its pod has ended",
         "pass a holder that outlasts a restart of the container, or pass ttl for a takeover after a node's loss",
     )
+    DUE_JOBS = (
+        "a CronJob's selector without a count also waits for each Job that the selected CronJobs schedule in its run",
+        "correct what an entry says would block, or end the selector in :1 to keep its old meaning",
+    )
+    SELECTOR_COUNTS = (
+        "a Job or pod without an owner is refused if you create it again with a selector that has no count",
+        "end the selector in the number of Jobs, or in :1 to keep its old meaning",
+    )
 
     @property
     def id(self) -> str:

@@ -1,14 +1,20 @@
 """Finds the workloads that the new defaults affect. Does no I/O."""
 
+from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
 from koncli.doctor.upgrade.changes import Affected, Change
+from konductor_core.check.selector_faults import ANY_TIME, Waiter, WrittenSelector
 from konductor_core.check.templates import templates_in
+from konductor_core.explain.live.sentences import named
 from konductor_core.pods.annotations import PREFIX, Annotation
+from konductor_core.pods.due_jobs import CronJobSchedule, due_jobs
+from konductor_core.pods.variables import Variables
+from konductor_core.rules.schedules import FIRST_CREATED
 from konductor_core.values.kube_objects import KubeObject, KubePod
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
     from koncli.doctor.upgrade.inventory import Inventory
 
@@ -29,6 +35,37 @@ def affected_workloads(inventory: Inventory) -> Iterator[Affected]:
         is_injected = not inventory.is_ignored(workload.namespace) and not _has(pod, Annotation.INJECT, "false")
         if is_injected and _has(pod, Annotation.API, "true"):
             yield Affected(Change.API_LOCKS, workload.namespace, f"{workload.kind.lower()}/{workload.name}")
+    yield from _affected_selectors(inventory)
+
+
+def _affected_selectors(inventory: Inventory) -> Iterator[Affected]:
+    """Yield the workloads and pods with a selector by label that has no count, if that now has another effect."""
+    schedules: dict[str, list[CronJobSchedule]] = defaultdict(list)
+    for body in inventory.workloads:
+        if body["kind"] == "CronJob":
+            schedules[KubeObject(body).namespace].append(CronJobSchedule.of(body))
+    for body in (*inventory.workloads, *inventory.pods):
+        listed, waiter = KubeObject(body), Waiter.of(body["kind"], body)
+        if inventory.is_ignored(listed.namespace) or FIRST_CREATED in listed.annotations:
+            continue
+        name = f"{waiter.kind.lower()}/{listed.name}"
+        if uncounted := waiter.uncounted_selectors:
+            yield Affected(Change.SELECTOR_COUNTS, listed.namespace, name, ", ".join(uncounted))
+        selectors = [selector for selector in waiter.selectors if not selector.has_count and not selector.is_by_owner]
+        if selectors and waiter.is_dated_cron_job:
+            details = [_describe(selector, waiter, schedules[listed.namespace]) for selector in selectors]
+            yield Affected(Change.DUE_JOBS, listed.namespace, name, "; ".join(details))
+
+
+def _describe(selector: WrittenSelector, cron_job: Waiter, schedules: Sequence[CronJobSchedule]) -> str:
+    """Return a CronJob's selector with the CronJobs among `schedules` that it awaits, or with why it would block."""
+    if "$(" in selector.text or selector.condition.namespace:
+        return selector.text
+    run = Variables(cron_job.labels, cron_job.annotations, ANY_TIME).value_of(Annotation.RUN)
+    due = due_jobs(selector.condition.name, run, schedules, own_cron_job=KubeObject(cron_job.body).name)
+    if due.unknown or not due.cron_jobs:
+        return f"{selector.text} would block, because {named(due.unknown) or 'it selects no CronJob'}"
+    return f"{selector.text} awaits {named([f'cronjob/{name}' for name in due.cron_jobs])}"
 
 
 def _has(pod: KubePod, annotation: Annotation, value: str) -> bool:
