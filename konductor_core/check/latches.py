@@ -131,7 +131,7 @@ def _used_objects(workload: Workload) -> Iterator[tuple[PodStep, ObjectRef]]:
 
 def generated_name(ref: ObjectRef) -> str:
     """Return why no condition can name a workload that has only a `generateName`, and the remedy."""
-    selector = ", or select it in wait-for as in job[LABEL=VALUE]" if ref.kind == "Job" else ""
+    selector = ", or select it in wait-for as in job[LABEL=VALUE]:1" if ref.kind == "Job" else ""
     return f"generateName gives that another name: use metadata.name{selector}"
 
 
@@ -153,7 +153,7 @@ def _describe_undefined(ref: ObjectRef, home: str, known: Collection[ObjectRef],
     guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_konductor_kind])
     remedy = f"did you mean {guess.relative_to(home)}?" if guess else "add its manifest"
     if ref.kind == "Job" and guess and guess.kind == "CronJob":
-        remedy = f"the Jobs of {guess.relative_to(home)} have other names, so select them as in job[LABEL=VALUE]"
+        remedy = f"the Jobs of {guess.relative_to(home)} have other names, so write {guess.relative_to(home)}"
     return f"{ref.relative_to(home)}, which no manifest defines: {remedy}"
 
 

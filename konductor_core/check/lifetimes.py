@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.check.deployers import ARGO_CD, HELM, deployers_of
 from konductor_core.check.findings import finding
 from konductor_core.check.selectors import JobWait
-from konductor_core.check.wait_for import TTL, WITH_REVISIONS, remembers_runs
+from konductor_core.check.wait_for import TTL, WITH_REVISIONS
 from konductor_core.check.warnings import CheckWarning
 from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.models.wait_conditions import JobSelector
@@ -66,7 +66,7 @@ def of_awaited_jobs(search: Search) -> Iterator[Finding]:
 def _traits(waiter: Workload, deployers: Sequence[Deployer]) -> Hashable:
     """Return all about a waiter that decides whether this module has a message about the Jobs of its selector."""
     phases = [deployer.phase(waiter.document, operation) for deployer in deployers for operation in deployer.operations]
-    return waiter.ref.kind, bool(waiter.document.spec.get("suspend")), bool(waiter.run), remembers_runs(waiter), *phases
+    return waiter.ref.kind, bool(waiter.document.spec.get("suspend")), bool(waiter.run), waiter.has_dated_runs, *phases
 
 
 def _last_phase(pipeline: Pipeline, operation: str) -> ApplyPhase | None:
@@ -160,7 +160,7 @@ def _warn_of_deletion(pipeline: Pipeline, waiter: Workload, job: Workload) -> No
         return
     stranded = f"pods that {waiter.ref.id} creates after that wait for ever"
     remedy = f"leave out {setting}"
-    if has_revisions or is_task or remembers_runs(waiter):
+    if has_revisions or is_task or waiter.has_dated_runs:
         if waiter.run and job.run_pattern:  # `of_other_run` reports runs that differ
             return
         same_run = (
@@ -201,7 +201,8 @@ def _in_next_release(deployer: Deployer, wait: JobWait) -> Iterator[str]:
 
 def _is_kept_under_its_name(deployer: Deployer, wait: JobWait, job: Workload) -> bool:
     """Return whether the next release's pods find this Job: nothing deletes it, and they wait for a fixed name."""
-    is_named_without_variable = wait.ref == job.ref and f"/{job.ref.name}" in wait.waiter.wait_pattern
+    wait_for = str(wait.waiter.annotations.get(Annotation.WAIT_FOR))
+    is_named_without_variable = wait.ref == job.ref and f"/{job.ref.name}" in wait_for
     return is_named_without_variable and not _deleting_setting(job, deployer)
 
 

@@ -71,7 +71,7 @@ class Pipeline:
 
     @cached_property
     def selections(self) -> Selections:
-        """What the label selectors of `wait-for` select."""
+        """What the selectors of `wait-for` select."""
         return Selections(self.workloads, self.unjudged, self.forbids_conditions)
 
     @cached_property
@@ -99,7 +99,7 @@ class Pipeline:
 
     def why_unjudged(self, ref: ObjectRef) -> str:
         """Return why the manifests do not tell whether a condition on this object can be met, or nothing."""
-        if ref.kind not in STATES:
+        if ref.kind not in STATES and ref.kind != "CronJob":  # only a selector is replaced by a CronJob
             return "only a cluster has its status, and controller.gateKinds must list its kind"
         if is_selector(ref.name):  # a selector has been replaced by names if the manifests have all its Jobs
             return "Jobs from elsewhere may meet it"

@@ -21,6 +21,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import Manifest
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.due_jobs import CronJobSchedule
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan, is_sidecar
 from konductor_core.pods.typo_warnings import typo_warnings
@@ -198,11 +199,18 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, document: Document, pod_templa
         requested=requested,
         labels=mapping_in(mapping_in(template, "metadata"), "labels"),
         job_labels=job_labels(ref.kind, document.body, template),
-        run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
-        wait_pattern=str(annotations_of(template).get(Annotation.WAIT_FOR, "")),
+        annotations=annotations_of(template),
+        cron_schedule=_cron_schedule(ref, document),
         deadline_ms=min((seconds * SECOND for seconds in deadlines_s if seconds), default=None),
         **pod_counts(ref.kind, pod_template),
     )
+
+
+def _cron_schedule(ref: ObjectRef, document: Document) -> CronJobSchedule | None:
+    try:
+        return CronJobSchedule.of(document.body) if ref.kind == "CronJob" else None
+    except InvalidInput:  # the webhook refuses a malformed CronJob, and says why
+        return None
 
 
 def _parse_annotations(

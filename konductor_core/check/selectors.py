@@ -1,29 +1,27 @@
-"""Replaces each label selector of `wait-for` with the Jobs that it selects in the manifests.
+"""Replaces each selector of `wait-for` with the Jobs that it selects in the manifests.
 
 For example, `job[stage=extract]` becomes a wait for `job/extract-eu` and `job/extract-us`. A *waiter* is the workload
-with the `wait-for`. If it has a *run*, such as tonight's date, it selects only Jobs of that run.
+with the `wait-for`. If it has a *run*, such as tonight's date, it selects only Jobs of that run. A CronJob stands for
+all its Jobs that are *due*, which means that its schedule gives them the waiter's run.
 
 A thousand waiters may select the same thousand Jobs. So waiters share one `Selection`, and each gets a single step for
 all its Jobs. A waiter gets a step for each Job only if a search may have something to say about a single one of them.
 """
 
 from collections import Counter, defaultdict
-from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.check.label_index import LabelIndex
-from konductor_core.check.run_times import FIRST_DAY, RunSchedule
 from konductor_core.check.steps import SelectedJobs
 from konductor_core.check.templates import JOB_MAKERS
 from konductor_core.conditions.selections import is_of_run
-from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.sentences import counted
 from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
-from konductor_core.values.selectors import equalities, selects
+from konductor_core.values.names import COUNT_MAX
+from konductor_core.values.selectors import equalities, selected_owner, selects, with_owner
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -34,9 +32,6 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["JobWait", "Selection", "Selections"]
-
-_MOST_JOBS_PER_RUN: Final = 1_440
-"""The most Jobs of one CronJob and run that are counted: one for each minute of a day."""
 
 
 class JobWait(NamedTuple):
@@ -58,8 +53,8 @@ class Selection:
         self.workloads = workloads
         self.jobs = [workload for workload in workloads if workload.ref.kind == "Job"]
         self.cron_jobs = [workload for workload in workloads if workload.ref.kind == "CronJob"]
+        self.has_dated_runs = any(cron_job.has_dated_runs for cron_job in self.cron_jobs)
         self._identities = {id(workload) for workload in workloads}
-        self._counts: dict[int, int] = {}
 
     def __contains__(self, workload: Workload) -> bool:
         return id(workload) in self._identities
@@ -69,14 +64,6 @@ class Selection:
         if waiter not in self:
             return self
         return Selection([workload for workload in self.workloads if workload is not waiter])
-
-    def count(self, needed: int) -> int:
-        """Return the number of Jobs in one run. The further Jobs of a CronJob count only as far as `needed`."""
-        if len(self.workloads) >= needed:
-            return len(self.workloads)
-        if needed not in self._counts:
-            self._counts[needed] = sum(_jobs_per_run(workload, needed) for workload in self.workloads)
-        return self._counts[needed]
 
 
 class _Matches:
@@ -92,17 +79,21 @@ class _Matches:
         for position, workload in enumerate(workloads):
             is_of_any_run = _is_scheduled(workload) or self._counts_always(workload)
             self._positions_by_run[None if is_of_any_run else workload.run].append(position)
-        self._selections: dict[tuple[str, bool], Selection] = {}
+        self._selections: dict[tuple[str, bool, bool], Selection] = {}
 
-    def for_run_of(self, waiter: Workload) -> Selection:
-        """Return those that may be of a waiter's run. The waiter itself may be among them."""
-        key = waiter.run, _is_scheduled(waiter)
+    def for_run_of(self, waiter: Workload, *, with_all_cron_jobs: bool = False) -> Selection:
+        """Return those that may be of a waiter's run, and on request all CronJobs. The waiter may be among them."""
+        key = waiter.run, _is_scheduled(waiter), with_all_cron_jobs
         if key not in self._selections:
             candidates = self.workloads
-            if waiter.run and not _is_scheduled(waiter):
+            if waiter.run and not _is_scheduled(waiter) and not with_all_cron_jobs:
                 positions = sorted([*self._positions_by_run[waiter.run], *self._positions_by_run[None]])
                 candidates = [self.workloads[position] for position in positions]
-            selected = [job for job in candidates if self._counts_always(job) or _may_be_of_run(job, waiter)]
+            selected = [
+                job
+                for job in candidates
+                if (with_all_cron_jobs and job.cron_schedule) or self._counts_always(job) or _may_be_of_run(job, waiter)
+            ]
             self._selections[key] = Selection(selected)
         return self._selections[key]
 
@@ -121,6 +112,7 @@ class _JobFinder:
         for workload in workloads:
             labels = labels_of(workload)
             if labels is not None:
+                labels = with_owner(labels, workload.ref.name if workload.ref.kind == "CronJob" else "")
                 self._index.add((workload, labels), workload.ref.namespace, labels)
         self._matches: dict[ObjectRef, _Matches] = {}
 
@@ -148,8 +140,8 @@ class Selections:
         self._workloads = workloads
         self._unjudged = unjudged
         self._forbids_conditions = forbids_conditions
-        self._shared_waits: dict[tuple[Selection, str], SelectedJobs | None] = {}
-        """By selection and awaited state, the Jobs of the single step. None if each Job needs a step."""
+        self._shared_waits: dict[tuple[Selection, str, bool], SelectedJobs | None] = {}
+        """The Jobs of the single step, by selection, awaited state and `needs_cron_jobs`. None if each needs a step."""
         self.gaps: dict[tuple[ObjectRef, ObjectRef], str] = {}
         """For a waiter and a selector that selects too few Jobs, a sentence that says what is missing."""
         self.cron_jobs: dict[tuple[ObjectRef, ObjectRef], Selection] = {}
@@ -173,41 +165,48 @@ class Selections:
     def _resolved(self, waiter: Workload, step: PodStep, selector: JobSelector) -> list[PodStep]:
         """Return the waits for the selected Jobs, followed by `step` itself if the selector needs other Jobs, too."""
         matches = self._written_jobs.matches(step.ref)
-        selection = matches.for_run_of(waiter).without(waiter)
+        is_for_due_jobs = waiter.awaits_due_jobs(selector)
+        selection = matches.for_run_of(waiter, with_all_cron_jobs=is_for_due_jobs).without(waiter)
         needed = selector.value or 1
-        if len(selection.workloads) > needed and selector.wanted != FINISHED:
+        if len(selection.workloads) > needed and selector.wanted != FINISHED and not is_for_due_jobs:
             self.uncounted.append((waiter, step.ref, selection))
         self.waits.append(JobWait(waiter, step.ref, selection.jobs, needed))
-        steps = self._waits_for(selection, waiter, step, replace(selector, value=None))
-        count = selection.count(needed)
-        if count < needed:
+        # With a count, the Jobs of one CronJob may meet the selector before those of another exist.
+        needs_cron_jobs = is_for_due_jobs or len(selection.workloads) == 1
+        steps = self._waits_for(selection, waiter, step, replace(selector, value=None), needs_cron_jobs=needs_cron_jobs)
+
+        # A CronJob with dated runs may have many Jobs in one run, which `schedules` counts.
+        has_enough = len(selection.workloads) >= needed or selection.has_dated_runs
+        if not (selection.cron_jobs if is_for_due_jobs else has_enough):
+            count = None if is_for_due_jobs else len(selection.workloads)
             self.gaps[waiter.ref, step.ref] = _gap(waiter, step.ref, matches.workloads, count)
-            if not self._may_have_enough(waiter, step.ref, needed):
+            if not self._may_have_enough(waiter, step.ref, COUNT_MAX if is_for_due_jobs else needed):
                 self.unmet.append((waiter, step.ref))
             return [*steps, step]
         if waiter.run:
-            self.without_run.append((waiter, matches.without_run))
+            self.without_run.append((waiter, [job for job in matches.without_run if job not in selection]))
         if selection.cron_jobs:
             self.cron_jobs[waiter.ref, step.ref] = selection
             return [*steps, step]
         return steps
 
     def _waits_for(
-        self, selection: Selection, waiter: Workload, step: PodStep, condition: JobSelector
+        self, selection: Selection, waiter: Workload, step: PodStep, condition: JobSelector, *, needs_cron_jobs: bool
     ) -> list[PodStep]:
-        """Return one step that waits for all Jobs of a selection, or else a step for each Job."""
-        key = selection, condition.wanted
+        """Return one step that waits for all Jobs of a selection, or else a step for each Job.
+
+        With `needs_cron_jobs`, each selected CronJob counts as one more Job.
+        """
+        jobs = selection.workloads if needs_cron_jobs else selection.jobs
+        key = selection, condition.wanted, needs_cron_jobs
         if key not in self._shared_waits:
-            refs = tuple(job.ref for job in selection.jobs)
+            refs = tuple(job.ref for job in jobs)
             is_shared = bool(refs) and self._unusual_jobs.isdisjoint(refs)
             self._shared_waits[key] = SelectedJobs(refs, condition) if is_shared else None
         selected = self._shared_waits[key]
         if selected and not self._may_be_warned_of_each_job(waiter, step.ref):
             return [replace(step, condition=condition, selected=selected)]
-        return [
-            replace(step, objects={job.ref: 0}, condition=replace(condition, name=job.ref.name))
-            for job in selection.jobs
-        ]
+        return [replace(step, objects={job.ref: 0}, condition=replace(condition, name=job.ref.name)) for job in jobs]
 
     def _may_be_warned_of_each_job(self, waiter: Workload, selector: ObjectRef) -> bool:
         """Return whether a waiter's conditions may contradict each other, ask for running Jobs, or be forbidden."""
@@ -251,34 +250,27 @@ def _labels_in_cluster(workload: Workload) -> Json | None:
     return workload.job_labels
 
 
-def _jobs_per_run(workload: Workload, most: int) -> int:
-    """Return how many Jobs of one run a workload has, up to `most`. An hourly CronJob may have 24."""
-    if workload.ref.kind == "CronJob":
-        schedule = RunSchedule(*workload.timing)
-        with suppress(InvalidInput, ValueError, LookupError, OverflowError):  # the run recurs, or is invalid
-            for _, run in islice(schedule.starts(FIRST_DAY, step=1), 1):
-                return max(1, len(schedule.times_of(run, min(most, _MOST_JOBS_PER_RUN))))
-    return 1
+def _gap(waiter: Workload, selector: ObjectRef, matched: Sequence[Workload], count: int | None) -> str:
+    """Return how many Jobs a selector has, and why one that it matches is not among them.
 
-
-def _gap(waiter: Workload, selector: ObjectRef, labelled: Sequence[Workload], count: int) -> str:
-    """Return how many Jobs a selector has, and why a Job with its labels is not among them."""
+    `count` is None if the selector waits for due Jobs, and selects no CronJob.
+    """
+    is_own = any(workload is waiter for workload in matched)
+    if selected_owner(selector.name) and (is_own or not matched):
+        return "that is its own CronJob" if is_own else "no manifest defines that CronJob"
+    if count is None:
+        return "a selector without a count waits here for the due Jobs of other CronJobs, and it selects none"
     amount = f"only {counted(count, 'Job')}" if count else "no Job"
-    text = f"these manifests have {amount} with these labels"
+    text = (
+        f"these manifests have {amount} {'with this owner' if selected_owner(selector.name) else 'with these labels'}"
+    )
     if waiter.run:
         text += f" and the run {waiter.run_pattern}"
-    for job in labelled:
+    for job in matched:
         if not _may_be_of_run(job, waiter):
             run = f"the run {job.run or job.run_pattern}" if job.run_pattern else "no run"
             return f"{text} ({waiter.name_of(job.ref)} has {run})"
-    if _has_labels(waiter, selector):
-        return f"{text} (a selector never selects the pod's own Job)"
-    return text
-
-
-def _has_labels(workload: Workload, selector: ObjectRef) -> bool:
-    labels = workload.job_labels
-    return labels is not None and workload.ref.namespace == selector.namespace and selects(selector.name, labels)
+    return f"{text} (a selector never selects the pod's own Job)" if is_own else text
 
 
 def _is_scheduled(workload: Workload) -> bool:

@@ -31,7 +31,7 @@ Verb = Literal[
 
 @dataclass(frozen=True, slots=True, eq=False)
 class SelectedJobs:
-    """The Jobs that a label selector stands for. All steps that wait for the same state of these Jobs share one."""
+    """The Jobs that a selector stands for. All steps that wait for the same state of these Jobs share one."""
 
     refs: tuple[ObjectRef, ...]
     condition: Condition

@@ -15,8 +15,8 @@ from konductor_core.conditions.selections import is_of_run
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.dated_runs import DatedRun
 from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.selectors import selected_owner
 from konductor_core.values.shapes import mapping
 
 if TYPE_CHECKING:
@@ -32,7 +32,6 @@ __all__ = [
     "WITH_REVISIONS",
     "forgotten_failures",
     "of_other_run",
-    "remembers_runs",
     "running_jobs",
     "scaled_to_zero",
     "selected_without_run",
@@ -71,16 +70,18 @@ def of_other_run(search: Search) -> Iterator[Finding]:
 
 
 def too_few_jobs(search: Search) -> Iterator[Finding]:
-    """Find selectors that too few Jobs of a whole release meet."""
-    if not search.pipeline.is_whole:
-        return
+    """Find each `cronjob/NAME` that the manifests cannot meet, and in a whole release each such selector by label."""
     selections = search.pipeline.selections
     for waiter, selector in selections.unmet:
+        if selected_owner(selector.name):
+            remedy = "correct the name or the runs, or add the CronJob"
+        elif search.pipeline.is_whole:
+            remedy = "correct the selector, its count or the runs, or add the Jobs"
+        else:
+            continue
         search.explained.add(selector)
-        text = (
-            f"{waiter.ref.id} waits for {waiter.name_of(selector)}, but {selections.gaps[waiter.ref, selector]}: "
-            "correct the selector, its count or the runs, or add the Jobs"
-        )
+        gap = selections.gaps[waiter.ref, selector]
+        text = f"{waiter.ref.id} waits for {waiter.name_of(selector)}, but {gap}: {remedy}"
         yield finding(waiter.document, (Annotation.WAIT_FOR,), text)
 
 
@@ -96,7 +97,7 @@ def selected_without_run(search: Search) -> None:
 
 
 def forgotten_failures(search: Search) -> None:
-    """Warn of a selector without a count, if a TTL can take a failed Job out of it while another remains."""
+    """Warn of a selector that has more Jobs than its count, if a TTL can take a failed Job out of it."""
 
     @cache
     def first_with_ttl(selection: Selection) -> Workload | None:
@@ -129,7 +130,7 @@ def running_jobs(search: Search) -> None:
 
 def short_histories(search: Search) -> None:
     """Warn of a selected CronJob whose Jobs may be gone, and not remembered, when the waiting pod is created."""
-    remembering = {workload.ref for workload in search.pipeline.workloads if remembers_runs(workload)}
+    remembering = {workload.ref for workload in search.pipeline.workloads if workload.has_dated_runs}
     short_settings = cache(_short_settings)
     for (waiter, selector), selection in search.pipeline.selections.cron_jobs.items():
         if waiter in remembering:
@@ -153,15 +154,6 @@ def _short_settings(selection: Selection) -> list[tuple[Workload, str]]:
         if spec.get(_HISTORY_LIMIT) == 0:
             settings.append((cron_job, _HISTORY_LIMIT))
     return settings
-
-
-def remembers_runs(waiter: Workload) -> bool:
-    """Return whether a workload is a CronJob whose runs never recur, so that deleted Jobs of each run count for it."""
-    if waiter.ref.kind != "CronJob":
-        return False
-    job_spec = mapping(mapping(waiter.document.spec, "jobTemplate"), "spec")
-    pod = KubeObject(mapping(job_spec, "template"))
-    return DatedRun.of(pod.labels, pod.annotations) is not None
 
 
 def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workload]]]:

@@ -6,13 +6,16 @@ A *step* is one thing that a pod does with a Konductor object, such as "acquire 
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from konductor_core.check.documents import Document, Json, items_in, mapping_in
+from konductor_core.check.documents import Document, Json, items_in
+from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import is_sidecar
+from konductor_core.values.selectors import selected_owner
 
 if TYPE_CHECKING:
     from konductor_core.check.steps import PodStep
     from konductor_core.models import Condition
+    from konductor_core.pods.due_jobs import CronJobSchedule
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Workload"]
@@ -49,23 +52,31 @@ class Workload:
     """False if its namespace is a guess, because neither the manifests nor the caller name one."""
     run: str = ""
     """One value of `run_pattern`, with the variables replaced. A *run* names one execution of a pipeline."""
-    run_pattern: str = ""
-    """Its annotation `run` as written, such as `$(scheduled:%Y-%m-%d)`."""
-    wait_pattern: str = ""
-    """Its annotation `wait-for` as written."""
+    annotations: Json = field(default_factory=dict)
+    """The annotations of its pods as written, with their variables."""
     labels: Json = field(default_factory=dict)
     """The labels of its pods."""
     job_labels: Json | None = None
     """The labels of a Job, or of the Jobs of a CronJob. None for other kinds."""
+    cron_schedule: CronJobSchedule | None = None
+    """None for other kinds than CronJob, and for a malformed one."""
     pod_spec: Json = field(default_factory=dict)
     requested: ParsedAnnotations = field(default_factory=ParsedAnnotations)
     """What the annotations of its pods ask of Konductor."""
 
     @property
-    def timing(self) -> tuple[str, str, str]:
-        """A CronJob's schedule, its time zone, and the annotation of its run."""
-        spec = mapping_in(self.document.body, "spec")
-        return str(spec.get("schedule", "")), str(spec.get("timeZone") or ""), self.run_pattern
+    def run_pattern(self) -> str:
+        """Its annotation `run` as written, such as `$(scheduled:%Y-%m-%d)`."""
+        return str(self.annotations.get(Annotation.RUN, ""))
+
+    @property
+    def has_dated_runs(self) -> bool:
+        """True for a CronJob whose runs never recur, because they have the scheduled time from the year down."""
+        return self.cron_schedule is not None and self.cron_schedule.dated_run is not None
+
+    def awaits_due_jobs(self, selector: Condition) -> bool:
+        """Return whether a selector of its `wait-for` waits for each Job that CronJobs schedule in the pod's run."""
+        return selector.value is None and (self.has_dated_runs or bool(selected_owner(selector.name)))
 
     @property
     def has_init_work(self) -> bool:

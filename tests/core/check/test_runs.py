@@ -21,9 +21,9 @@ def night(extract="0 1 * * *", report="0 1 * * *", run=DAY, zone=None, **barrier
     [
         ({"run": ""}, "barrier/b is keyed, and cronjob/extract names no key"),
         ({"expected": 3}, "barrier/b expects 3 arrivals, and 4 come from cronjob/extract, so it opens before the last"),
-        ({"extract": "30 23 * * *"}, "in run 2026-01-01, but cronjob/extract of Wed 23:30 arrives in run 2025-12-31"),
+        ({"extract": "30 23 * * *"}, "2026-01-01, but cronjob/extract has a Job of that run only on Thu 23:30"),
         ({"extract": "0 1 * * 1-5"}, "cronjob/report of Sat 01:00 waits for barrier/b in run 2026-01-03"),
-        ({"extract": "0 19 * * *", "zone": "America/New_York"}, "of Wed 19:00 arrives in run 2025-12-31"),
+        ({"extract": "0 19 * * *", "zone": "America/New_York"}, "a Job of that run only on Thu 19:00"),
     ],
 )
 def test_a_slip_that_can_work_gets_a_warning_and_no_finding(change, warning):
@@ -102,11 +102,3 @@ def test_jobs_that_wait_with_a_lock_cost_a_bounded_number_of_searches(monkeypatc
     )
     assert len(searches) < 10 + TRIALS * is_cut
     assert (len(report.findings), "so 20 more were not tried" in str(report.warnings)) == (TRIALS * is_cut, is_cut)
-
-
-@pytest.mark.parametrize("count, is_warned", [(24, False), (25, True)])
-def test_an_hourly_cron_job_gives_a_selector_all_jobs_of_the_day(count, is_warned):
-    hourly = cron("0 * * * *", job("hourly", run=DAY))
-    hourly["spec"]["jobTemplate"]["metadata"] = {"labels": {"stage": "hourly"}}
-    daily = cron("30 0 * * *", job("daily", run="$(scheduled-1h:%Y-%m-%d)", wait_for=f"job[stage=hourly]:{count}"))
-    assert ["only 24 Jobs" in str(warning) for warning in checked(hourly, daily).warnings] == [True] * is_warned
