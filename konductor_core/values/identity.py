@@ -7,7 +7,7 @@ from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.values.names import join_key, unescaped
 from konductor_core.values.selectors import is_selector, selected_owner, selector_text
 
-__all__ = ["API_VERSION", "GROUP", "VERSION", "Kind", "ObjectRef"]
+__all__ = ["API_VERSION", "GROUP", "VERSION", "Kind", "ObjectRef", "as_written"]
 
 GROUP: Final = "konductor.io"
 VERSION: Final = "v1"
@@ -88,12 +88,6 @@ class ObjectRef(NamedTuple):
         return f"{self.kind.lower()}/{self.target}"
 
     @property
-    def as_written(self) -> Self:
-        """The reference for a text that shows kind and name apart. A selector by owner becomes its CronJob."""
-        owner = selected_owner(self.name)
-        return self._replace(kind=self.kind.removesuffix("Job") + "CronJob", name=owner) if owner else self
-
-    @property
     def target(self) -> str:
         """The name as koncli takes it after the kind: `x`, or `x/2026-12-17` for a key."""
         return join_key(self.name, self.key)
@@ -136,3 +130,9 @@ class ObjectRef(NamedTuple):
         if not (kind and name) or (slash and not key):
             raise InvalidInput(f"object {quoted(text)} is not valid: write kind/name, for example semaphore/builds")
         return cls(Kind.parse(kind), namespace, name, unescaped(key))
+
+
+def as_written(ref: ObjectRef) -> ObjectRef:
+    """Return the reference for a text that shows kind and name apart. A selector by owner becomes its CronJob."""
+    owner = selected_owner(ref.name)
+    return ref._replace(kind=ref.kind.removesuffix("Job") + "CronJob", name=owner) if owner else ref

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, get_args
 
 from konductor_core.models.gate import REPLICATED
 from konductor_core.values.durations import SECOND
+from konductor_core.values.identity import as_written
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -58,7 +59,7 @@ def longest_waits(
         pod = pods[pod_ref]
         # An absent object has its own metric and alert.
         conditions = [unmet for unmet in waits.get(pod_ref, ()) if unmet.outlook != "absent"]
-        targets = [(unmet.check.ref.as_written, _state(unmet, chains)) for unmet in conditions]
+        targets = [(as_written(unmet.check.ref), _state(unmet, chains)) for unmet in conditions]
         if pod_ref in denied:
             targets += [(target, "failed") for target in denied[pod_ref] or [pod_ref]]
         for target, state in targets:

@@ -26,7 +26,7 @@ from konductor_core.flows.reading.namespace_snapshots import (
 )
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
-from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import ObjectRef, as_written
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -190,7 +190,7 @@ def _waits_for_missing_objects(graph: WaitGraph, notes: WaitNotes) -> dict[Objec
     excused_pods = {pod.name for pod in notes.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
     for wait in graph.waits():
         if wait.condition and wait.condition.outlook == "absent" and wait.pod not in excused_pods:
-            ref = wait.ref.as_written
+            ref = as_written(wait.ref)
             longest_waits[ref] = max(longest_waits.get(ref, 0.0), _seconds_waited(graph, wait))
     return longest_waits
 
