@@ -131,7 +131,7 @@ def read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
         if file == "-":
             # One byte more than the limit shows that the input is too large, without reading all of it.
             data = sys.stdin.buffer.read(MAX_FILE_BYTES + 1) if sys.stdin is not None else b""
-            yield "stdin", _decoded("stdin", data)
+            yield "stdin", decoded("stdin", data)
             continue
         try:
             yield from _read_path(file)
@@ -148,7 +148,7 @@ def _read_path(file: str) -> Iterator[tuple[str, str]]:
         return
     for marker, commands in _BUILDERS.items():
         if (path / marker).is_file():
-            yield file, _decoded(file, _build(file, commands))
+            yield file, decoded(file, _build(file, commands))
             return
     for manifest_path in _manifests_in(path):
         yield _read_file(manifest_path)
@@ -157,7 +157,7 @@ def _read_path(file: str) -> Iterator[tuple[str, str]]:
 def _read_file(path: Path) -> tuple[str, str]:
     with path.open("rb") as opened:
         data = opened.read(MAX_FILE_BYTES + 1)
-    return str(path), _decoded(str(path), data)
+    return str(path), decoded(str(path), data)
 
 
 _KUSTOMIZE: Final = (("kubectl", "kustomize"), ("kustomize", "build"))
@@ -202,8 +202,8 @@ def _manifests_in(directory: Path) -> list[Path]:
     return files
 
 
-def _decoded(source: str, data: bytes) -> str:
-    """Return a manifest's text: UTF-8, or UTF-16 with a byte order mark, as PowerShell writes kubectl's output."""
+def decoded(source: str, data: bytes) -> str:
+    """Return a file's text: UTF-8, or UTF-16 with a byte order mark, as PowerShell writes kubectl's output."""
     if len(data) > MAX_FILE_BYTES:
         raise InvalidInput(f"{source}: is larger than {MAX_FILE_BYTES >> 20} MiB: split it into several files")
     is_utf16 = data.startswith((codecs.BOM_UTF16_BE, codecs.BOM_UTF16_LE))

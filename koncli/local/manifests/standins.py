@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.commands.apply import SUFFIXES
+from koncli.commands.apply import SUFFIXES, decoded
 from koncli.local.containers.probes import PROBES
 from koncli.local.containers.provided import PROGRAMS
 from konductor_core.errors import InvalidInput, instead, quoted
@@ -181,7 +181,7 @@ def _read_content(path: Path, option: str) -> dict[str, bytes]:
 def _read_lines(path: Path, option: str) -> dict[str, bytes]:
     """Read lines `KEY=VALUE`, as `kubectl create secret --from-env-file` does."""
     keys = {}
-    for number, line in enumerate(path.read_bytes().splitlines(), start=1):
+    for number, line in enumerate(decoded(str(path), path.read_bytes()).encode().splitlines(), start=1):
         key, equals, value = line.lstrip().partition(b"=")
         if not key or key.startswith(b"#"):
             continue
@@ -190,5 +190,5 @@ def _read_lines(path: Path, option: str) -> dict[str, bytes]:
                 f"{option}: {path}:{number}: is not KEY=VALUE",
                 hint="for whole files, give a folder with a file per key",
             )
-        keys[key.decode(errors="replace")] = value
+        keys[key.decode()] = value
     return keys

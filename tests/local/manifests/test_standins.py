@@ -60,6 +60,14 @@ def test_a_malformed_command_is_refused(text: str) -> None:
         read_commands([text])
 
 
+@pytest.mark.parametrize("first_line", ["", "# a comment\r\n"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_byte_order_mark_is_no_part_of_the_first_line(tmp_path: Path, first_line: str, encoding: str) -> None:
+    lines = tmp_path / "saved-on-windows.env"
+    lines.write_text(f"{first_line}URL=db\r\n", encoding=encoding)
+    assert read_keys([f"database={lines}"], "--configmap") == {"database": {"URL": b"db"}}
+
+
 def test_keys_are_read_from_lines_and_from_folders(tmp_path: Path) -> None:
     lines = tmp_path / "database.env"
     lines.write_text("# of production\n\nURL=postgres://db?x=1\nPASSWORD=a b\n", encoding="utf-8")
