@@ -60,6 +60,23 @@ def test_a_variable_that_the_author_has_written_counts(name):
     assert connected(admitted(sent, Defaults("image")).pod) == {"caller", "shipper"}
 
 
+@pytest.mark.parametrize(
+    "fields, is_connected",
+    [
+        ({"command": ["sh", "-c", 'export --day "$KONDUCTOR_RUN" > ${KONDUCTOR_POD_NAME}.csv']}, False),
+        ({"args": ["--shard=$(KONDUCTOR_ARRIVAL_ID)", "os.environ['KONDUCTOR_RUN']"]}, False),
+        ({"env": [{"name": "DAY", "value": "$(KONDUCTOR_RUN)"}]}, False),
+        ({"command": ["sh", "-c", "koncli barrier wait b/$KONDUCTOR_RUN"]}, True),
+        ({"command": ["sh", "-c", "KONDUCTOR_RUN=v1 ./run.sh"]}, True),
+        ({"args": ["$(KONDUCTOR_REDIS_URL)"]}, True),
+        ({"args": ["$(KONDUCTOR_RUNNER)"]}, True),
+    ],
+    ids=str,
+)
+def test_reading_a_variable_that_every_container_gets_is_no_use_of_redis(fields, is_connected):
+    assert ("shipper" in connected(admitted(mixed(LOCKS, **fields), Defaults("image")).pod)) == is_connected
+
+
 def test_no_variable_of_an_earlier_injection_counts_in_a_second_review_or_in_a_copy():
     sent = mixed(LOCKS | RUN | {"holder": "me"}, volumeMounts=[{"name": "run", "mountPath": "/run", "readOnly": True}])
     sent["spec"]["volumes"] = [{"name": "run", "emptyDir": {}}]

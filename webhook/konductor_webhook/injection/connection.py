@@ -15,7 +15,7 @@ from konductor_core.pods.meshes import PROXIES
 from konductor_core.pods.parsed_annotations import wants_sidecar
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping, named
-from konductor_webhook.injection.environment import INJECTED_VARIABLES
+from konductor_webhook.injection.environment import INJECTED_VARIABLES, without_variable_reads
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -102,4 +102,4 @@ def _is_detected(container: Json, path: str) -> bool:
     assignments = [f"{variable['name']}={variable.get('value')}" for variable in variables]
     # Take the fields as they are. The API server, or the local runner, reports a malformed one better.
     programs = [str(container.get(field)) for field in ("image", "command", "args")]
-    return _KONDUCTOR_WORD.search("\n".join((*programs, *assignments)).lower()) is not None
+    return _KONDUCTOR_WORD.search(without_variable_reads("\n".join((*programs, *assignments))).lower()) is not None

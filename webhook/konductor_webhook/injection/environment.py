@@ -8,6 +8,7 @@ completions and no indexes. A pod's *run* is its annotation `konductor.io/run`, 
 `path`, such as `spec.containers.`, only says in error messages where a malformed field is.
 """
 
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
@@ -243,6 +244,16 @@ INJECTED_VARIABLES: Final = frozenset({
     "KONDUCTOR_HOLDER", "KONDUCTOR_RUN", "KONDUCTOR_RUN_DIRECTORY",
 })  # fmt: skip
 """The names with `KONDUCTOR_` of all variables that the webhook may give to a container without the connection."""
+
+_HARMLESS_NAMES: Final = "|".join(sorted(INJECTED_VARIABLES - {"KONDUCTOR_RUN_DIRECTORY"}))
+"""The directory is left out, because it has the files that only a sidecar writes."""
+_READ_VARIABLE: Final = re.compile(rf"\b(?:{_HARMLESS_NAMES})\b(?!=)")
+"""Matches the name of an injected variable, unless the variable is being set."""
+
+
+def without_variable_reads(code: str) -> str:
+    """Return a command or a value without `$KONDUCTOR_RUN` and the like. To read those is no sign of using Redis."""
+    return _READ_VARIABLE.sub("", code) if "KONDUCTOR_" in code else code
 
 
 def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], path: str) -> Json:

@@ -20,7 +20,7 @@ from konductor_core.pods.tools import is_tool_container
 from konductor_core.values.kube_objects import KubeObject, KubePod, containers_of
 from konductor_core.values.shapes import items, mapping, named
 from konductor_webhook.injection.containers import FILES_NAME
-from konductor_webhook.injection.environment import CONNECTION, INJECTED_VARIABLES
+from konductor_webhook.injection.environment import CONNECTION, INJECTED_VARIABLES, without_variable_reads
 from konductor_webhook.injection.grant_volume import GRANTS_NAME
 
 if TYPE_CHECKING:
@@ -59,16 +59,19 @@ def _mentions_konductor(pod: KubePod, *, was_injected: bool) -> bool:
     """Return whether any field of a container, such as its command or a probe, names koncli or Konductor.
 
     That includes the directory with the files of the pod's locks, and the containers of an injection with a sidecar. If
-    the pod `was_injected` without a sidecar, the variables and mounts of that injection do not count.
+    the pod `was_injected` without a sidecar, the variables and mounts of that injection do not count. Nor does a
+    read of a variable that every container gets.
     """
     for container in containers_of(pod.spec):
         if container["name"] in PROXIES:  # a mesh copies the pod's annotations into its proxy's variables
             continue
         fields = dict(container)
+        variables = named(container, "env")
         if was_injected:
-            fields["env"] = [entry for entry in named(container, "env") if entry["name"] not in _ADDED_VARIABLES]
+            variables = [entry for entry in variables if entry["name"] not in _ADDED_VARIABLES]
             fields["volumeMounts"] = _mounts_without(container, FILES_NAME)
-        text = str(fields).lower()
+        fields["env"] = [f"{entry['name']}={entry.get('value') or entry.get('valueFrom')}" for entry in variables]
+        text = without_variable_reads(str(fields)).lower()
         if "konductor" in text or "koncli" in text:
             return True
     return False
