@@ -182,8 +182,10 @@ class Caller(NamedTuple):
         is_id_of_this_attempt = pod_participant.id in {self.owner.pod, pod_participant.attempt}
         if not pod_participant.attempt or is_id_of_this_attempt:
             return Participant("", shown_name)
-        pool = pod_participant.pool or f"#{pod_participant.id}"
-        return Participant("", shown_name, pod_participant.attempt, pool)
+        if pod_participant.pool:  # the Job's pods work side by side, and a retry cannot be told from the next pod
+            return Participant("", shown_name, pod_participant.attempt, pod_participant.pool)
+        # A Job of one pod, or an index, has one pod at a time. So each further pod is a new attempt.
+        return Participant("", shown_name, self.owner.uid or pod_participant.attempt, f"#{pod_participant.id}")
 
     def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
         """Return the name under which `explain` and `status` show a waiter of an object in a namespace.

@@ -96,6 +96,18 @@ def test_unnamed_members_of_a_repeated_job_count_beyond_its_earlier_attempt(benc
     assert (group.done().counter, group.done(count=3).counter) == (7, 5)
 
 
+@pytest.mark.parametrize("shape, left", [({}, 6), ({"index": "3"}, 6), ({"pool": True}, 4)], ids=str)
+def test_a_retried_pod_repeats_the_unnamed_members_of_its_job_or_index(real, monkeypatch, shape, left):
+    latch(real, Kind.WAITGROUP)
+    for pod_uid, calls in (("first-try", 2), ("second-try", 3)):
+        enter(monkeypatch, pod(FIRST, **shape))
+        monkeypatch.setenv("KONDUCTOR_POD_UID", pod_uid)
+        for _ in range(calls):
+            with Konductor(settings=real.k.settings) as k:
+                k.waitgroup("x").done()
+    assert real.k.waitgroup("x").status().counter == left
+
+
 def test_a_copy_of_a_pod_arrives_only_under_another_id(bench, monkeypatch):
     enter(monkeypatch, pod(FIRST))
     monkeypatch.setenv(COPY, "true")
