@@ -184,6 +184,8 @@ webhooks:
       || (has(object.spec) && has(object.spec.template) && has(object.spec.template.metadata) && ((has(object.spec.template.metadata.annotations)
       && object.spec.template.metadata.annotations.exists(k, k.matches('(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive|done)-')))
       || (has(object.spec.template.metadata.labels) && object.spec.template.metadata.labels.exists(k, k.matches('(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive|done)-')))))
+      || (request.kind.kind == 'Job' && request.operation == 'CREATE' && (object.spec.template.spec.containers + object.spec.template.spec.?initContainers.orValue([])).exists(c,
+      (c.?command.orValue([]) + c.?args.orValue([])).exists(w, w.contains('koncli'))))
 - name: cronjobs.webhook.konductor.io
   admissionReviewVersions:
   - v1

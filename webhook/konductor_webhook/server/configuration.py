@@ -7,6 +7,7 @@ While the webhook is down, pods with Konductor's annotations are refused (`Fail`
 
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.check.commands import PROGRAM
 from konductor_core.models.registry import SPECS
 from konductor_core.pods.annotations import (
     ARRIVES,
@@ -143,7 +144,8 @@ def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, 
     """Return the webhook for workloads whose pod template is at `path`. Each of `resources` is a group and its plurals.
 
     A workload is sent if any metadata on the way to its template has an annotation or label that resembles Konductor's.
-    That includes names that are misspelt or in the wrong place.
+    That includes names that are misspelt or in the wrong place. A new Job is also sent if a command names koncli,
+    because the Job may arrive at a barrier that an earlier run has left open.
     """
     parts = path.split(".")
     prefixes = ["object." + ".".join(parts[:depth]) for depth in range(1, len(parts) + 1)]
@@ -153,6 +155,11 @@ def _templates(namespace: str, name: str, path: str, resources: list[tuple[str, 
             # CEL fails on a missing field, so test each one on the way.
             exists = " && ".join(f"has({field})" for field in [*prefixes[:depth], f"{prefix}.metadata"])
             alternatives.append(f"{exists} && ({_has_resembling_name(f'{prefix}.metadata')})")
+    if ("batch", "jobs") in resources:
+        containers = f"(object.{path}.spec.containers + object.{path}.spec.?initContainers.orValue([]))"
+        calls = f"(c.?command.orValue([]) + c.?args.orValue([])).exists(w, w.contains('{PROGRAM}'))"
+        is_new_job = "request.kind.kind == 'Job' && request.operation == 'CREATE'"
+        alternatives.append(f"{is_new_job} && {containers}.exists(c, {calls})")
     expression = " || ".join(f"({alternative})" for alternative in alternatives)
     return {
         **_webhook(namespace, name, VALIDATE, "Ignore"),
