@@ -191,7 +191,7 @@ def _review_foreign(
     metadata = {
         "name": document.id.partition("/")[2],
         "annotations": document.annotations if count == 1 else {},
-        "ownerReferences": [{"kind": kind}],  # a selector without a count is refused only in a Job without an owner
+        "ownerReferences": [{"kind": kind, "controller": True}],  # most faults are not refused in an operator's pods
     }
     where = Template("Job" if is_job else "Workload")
     maker = {**template.maker, "template": pod}

@@ -25,8 +25,8 @@ shows what Konductor then adds to the pod.
 
 Konductor's webhook refuses a pod or workload with a `konductor.io/` annotation that is unknown, is
 malformed or would have no effect. The webhook also refuses an annotation in the wrong place: on the
-workload instead of its pod template, or among the labels. For a misspelled prefix, as in
-`konduktor.io/ttl`, you get a warning."""
+workload instead of its pod template, or among the labels. It refuses the change that adds a
+[misspelled prefix or a typo](refused-pods.md#the-annotation-has-a-slip)."""
 ENABLED: Final = (
     f'The label `{ENABLED_LABEL}: "true"` gives all pods of a namespace the Redis connection and identity variables '
     'that `koncli` and the library need. With `"false"`, Konductor ignores the annotations of its pods.'

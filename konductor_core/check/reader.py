@@ -226,7 +226,8 @@ def _parse_annotations(
     try:
         plain = Variables({**names, **labels}, annotations, _ANY_TIME).replaced()
         requested = ParsedAnnotations.from_annotations(plain)
-        pipeline.note_typos(document, typo_warnings(plain) if requested.inject else ())
+        if requested.inject:
+            pipeline.note_typos(document, [text for _, text in typo_warnings(plain, annotations)])
     except InvalidInput:  # refused, or a value that only pods have
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:

@@ -129,15 +129,13 @@ class Waiter:
         return f'{Annotation.RUN}: "$(scheduled:{time_format})"'
 
     def warnings(self) -> list[str]:
-        """Return the warnings about selectors that were not refused."""
-        warnings = [
+        """Return a warning for each selector that the last run may meet."""
+        return [
             f"annotation {Annotation.WAIT_FOR}: the Jobs of the last run would also meet {selector}; give the pod and "
             f"the Jobs the same {Annotation.RUN}, or select a version as in version=$(label:version)"
             for selector in self.constant_selectors
+            if self.kind != "CronJob"  # for a CronJob, that is one of the `REFUSALS`
         ]
-        if refusal := _missing_run_refusal(self):
-            warnings.append(refusal)
-        return warnings
 
 
 def replaced_alone(annotation: Annotation, variables: Variables) -> AnnotationValues:

@@ -17,7 +17,7 @@ from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.pods.variables import need_schedule
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.identity import Kind
-from konductor_core.values.references import amount_doubt, key_doubt, split_timeout
+from konductor_core.values.references import Typo, amount_doubt, key_doubt, split_timeout
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -28,22 +28,24 @@ if TYPE_CHECKING:
 
 __all__ = ["forbid_warnings", "kind_doubt", "run_warnings", "typo_warnings"]
 
+_TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
 _LOWEST_PORT: Final = 80
 """From this number on, the value of a Service's condition is more likely meant as a port."""
 
 
-def typo_warnings(annotations: Mapping[str, str]) -> list[str]:
-    """Return the warnings about a pod's valid annotations, whose variables are already replaced.
+def typo_warnings(annotations: Mapping[str, str], written: Mapping[str, str]) -> list[tuple[Annotation, str]]:
+    """Return the warnings about a pod's valid annotations, each with its annotation.
 
-    A warning of the class `Typo` keeps that class, because `koncli check` reports it as a mistake.
+    `annotations` have values in place of the variables that `written` has. A sure mistake has the class `Typo`.
     """
-    values = AnnotationValues(annotations)
+    # A run has no escapes. So the value of a variable is taken as it is, and is the way to write such a run on purpose.
+    values = AnnotationValues({**annotations, **{name: written[name] for name in _TEXTS if name in written}})
     warnings = []
     for annotation in Annotation:
         if annotation not in values:
             continue
         own_warnings = [warning for warning in _warnings_about(annotation, values) if warning]
-        warnings += [type(warning)(f"annotation {annotation}: {warning}") for warning in own_warnings]
+        warnings += [(annotation, type(warning)(f"annotation {annotation}: {warning}")) for warning in own_warnings]
     return sorted(warnings)
 
 
@@ -120,9 +122,13 @@ def _warnings_about(annotation: Annotation, values: AnnotationValues) -> Iterato
     elif annotation in ACQUIRES.values():
         kind = next(kind for kind, acquiring in ACQUIRES.items() if acquiring == annotation)
         yield from (amount_doubt(kind, entry) for entry in values.words(annotation))
-    elif annotation in {Annotation.RUN, Annotation.ARRIVAL_ID} and re.search(r"\$[{A-Z]|\{\{", values[annotation]):
+    elif annotation in _TEXTS and re.search(r"\$[{A-Z]|\{\{", values[annotation]):
         # It looks like a variable of a shell or of a template, such as `${RUN}`, `$RUN` or `{{ run }}`.
-        yield f"{quoted(values[annotation])} is the same text for all pods; a variable is written like $(label:NAME)"
+        yield Typo(
+            f"{quoted(values[annotation])} has a variable that nothing has replaced, so it is the same text for all "
+            "pods: have your tool replace it, or write $(label:NAME); if the text is meant, put it into an annotation "
+            "of your own, and write $(annotation:NAME)"
+        )
 
 
 def _address_warning(condition: Condition) -> str:

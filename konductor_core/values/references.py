@@ -55,7 +55,7 @@ _OTHER_NUMBERS: Final = re.compile(
 
 
 class Typo(str):
-    """The warning about a key that is almost certainly not meant if a person wrote it. `koncli check` objects to it."""
+    """The warning about a key or run that a person has almost certainly not meant. The webhook refuses a new one."""
 
     __slots__ = ()
 

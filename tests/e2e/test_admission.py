@@ -41,7 +41,7 @@ def test_input_as_people_write_it_is_taken_or_answered_with_what_to_write(namesp
         return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec}
 
     assert "write" in namespace.refused(annotated("slip", "true", acquire_rwmutex="table/orders=ro"))
-    assert "table/orders%3A10m" in namespace.apply(annotated("doubt", "true", acquire_mutex="table/orders:10m"))
+    assert "table/orders%3A10m" in namespace.refused(annotated("doubt", "true", acquire_mutex="table/orders:10m"))
     assert "24h" in namespace.refused(resource("Mutex", ttl="1d"))
     assert "has no effect" in namespace.apply(resource("Lease", priority=3))
     assert "has no effect" in namespace.apply(resource("WaitGroup", ttl="1h"))
@@ -64,7 +64,7 @@ def reviews() -> int:
     return sum(int(each.rpartition(" ")[2]) for each in mine if 'name="pods.webhook.konductor.io"' in each)
 
 
-def test_kubectl_warns_of_a_misspelt_domain_wherever_it_stands(namespace: Namespace) -> None:
+def test_kubectl_tells_of_a_misspelt_domain_wherever_it_stands(namespace: Namespace) -> None:
     plain = annotated("plain", "true")
     spec = job("plain", plain)["spec"]
     for names in ("annotations", "labels"):
@@ -76,8 +76,21 @@ def test_kubectl_warns_of_a_misspelt_domain_wherever_it_stands(namespace: Namesp
             {**job("within", plain), "spec": {"template": {**spec["template"], "metadata": wrong}}},
             {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "between"}, "spec": cron},
         ):
-            said = namespace("apply", "--dry-run=server", "-f", "-", given=json.dumps(document))
+            if names == "annotations":
+                said = namespace.refused(document)
+            else:
+                said = namespace("apply", "--dry-run=server", "-f", "-", given=json.dumps(document))
             assert said.count("has no effect: did you mean konductor.io/acquire-semaphore in ") == 1
+
+
+def test_kubectl_warns_of_an_open_barrier_that_only_the_command_of_a_job_names(namespace):
+    kubectl("label", "namespace", namespace.name, f"{PREFIX}enabled=true")
+    namespace.apply(barrier("extracted", expected=1))
+    extract = job("extract", annotated("extract", "koncli barrier arrive extracted"))
+    assert "still open" not in namespace.apply(extract)
+    namespace.until_status("barrier/extracted", {"phase": "Open"})
+    namespace("delete", "job/extract")
+    assert "barrier/extracted is still open from an earlier run" in namespace.apply(extract)
 
 
 def test_pods_under_the_restricted_standard_meet_at_a_barrier_and_take_turns(namespace: Namespace) -> None:

@@ -193,7 +193,7 @@ def test_only_the_change_that_adds_such_a_selector_is_refused(wait_for):
         verdict_on(workload("Job", rerun, wait_for=wait_for)),
         verdict_on(workload("Pod", owned, wait_for=wait_for)),
     ]
-    assert [(verdict.refusal, len(verdict.warnings)) for verdict in admitted] == [(None, 1)] * 4
+    assert [(verdict.refusal, wait_for in str(verdict.warnings)) for verdict in admitted] == [(None, True)] * 4
     assert verdict_on(workload("Pod", wait_for=wait_for, status="restored from a backup")).refusal is None
 
 

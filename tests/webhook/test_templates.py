@@ -122,17 +122,18 @@ def test_an_annotation_among_the_labels_of_the_pods_is_refused(kind: str) -> Non
 @pytest.mark.parametrize("kind", [*KINDS, "CronJob"])
 @pytest.mark.parametrize("names", ["annotations", "labels"])
 @pytest.mark.parametrize("above", [True, False])
-def test_a_misspelt_domain_gets_a_warning_wherever_it_stands(kind: str, names: str, *, above: bool) -> None:
+def test_a_misspelt_domain_is_found_wherever_it_stands(kind: str, names: str, *, above: bool) -> None:
     document = maker(kind, {})
     place = document["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else document["spec"]
     (document if above else place["template"])["metadata"][names] = {"konduktor.io/acquire-semaphore": "s"}
-    (warning,) = said(verdict(kind, document))
-    assert warning.startswith(f"{names[:-1]} konduktor.io/acquire-semaphore has no effect: did you mean konductor.io/")
-    assert warning.endswith("template.metadata.annotations?")
+    found = verdict(kind, document)
+    (text,) = [found.refusal] if names == "annotations" else said(found)
+    assert f"{names[:-1]} konduktor.io/acquire-semaphore has no effect: did you mean konductor.io/" in text
+    assert text.endswith("template.metadata.annotations?")
 
 
 def test_a_pod_that_a_user_creates_is_told_once_of_what_nothing_reads() -> None:
-    sent = pod({"konductor.com/wait-barrier": "a"})
+    sent = pod({"konductor.com/wait-timeout": "1m"})
     request = Request("uid", ("", "Pod"), "CREATE", "etl", "pods", "", sent, {})
     assert len(said(validate(request, DEFAULTS))) == 1
     assert mutate(request, DEFAULTS).warnings == ()

@@ -7,23 +7,18 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.selector_faults import Waiter
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import MIRROR_LABEL, SIDECAR_DROPPED, Annotation
+from konductor_core.pods.annotations import MIRROR_LABEL, Annotation
 from konductor_core.values.identity import GROUP, Kind
-from konductor_core.values.kube_objects import KubeObject, KubePod
+from konductor_core.values.kube_objects import KubePod
 from konductor_core.values.shapes import mapping, text
+from konductor_webhook.injection.copies import has_marks
 from konductor_webhook.injection.environment import NO_JOB
 from konductor_webhook.injection.inject import inject
-from konductor_webhook.injection.placement import is_ours
 from konductor_webhook.review import Request, Verdict, difference
+from konductor_webhook.validation.faults import faults_of, refuse_added
 from konductor_webhook.validation.gate_cycles import refuse_cycle, search_from, targets_of
 from konductor_webhook.validation.objects import check_deletion, check_object
-from konductor_webhook.validation.templates import (
-    TEMPLATES,
-    added_selector_fault,
-    inspect,
-    is_made_by_workload,
-    misplaced,
-)
+from konductor_webhook.validation.templates import TEMPLATES, inspect, misplaced
 
 if TYPE_CHECKING:
     from konductor_core.conditions.cycles import CycleSearch
@@ -76,30 +71,28 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
         return _ALLOWED
     try:
         injection = inject(request.object, defaults, job)
+        faults = list(faults_of("Pod", request.object, injection))
+        was_admitted = _was_admitted(KubePod(request.object), asks=injection.requested.asks)
+        known = {fault.subject for fault in faults if was_admitted}
+        own_warnings = refuse_added(request.object, faults, known)
     except InvalidInput as error:
         return Verdict(refusal=error.message)
-    if injection.ambiguity and _is_written_by_hand(KubePod(request.object)):
-        return Verdict(refusal=injection.ambiguity)
-    if injection.false_arrival and not is_made_by_workload(request.object):
-        return Verdict(refusal=injection.false_arrival)
-    own_warnings = []
-    # A pod with the annotation `status` was admitted before. It is restored from a backup or reviewed a second time,
-    # and its variables are replaced, so that each of its selectors would look constant.
-    if injection.requested.conditions and Annotation.STATUS not in KubeObject(request.object).annotations:
-        if refusal := added_selector_fault("Pod", request.object, {}):
-            return Verdict(refusal=refusal)
+    # The variables of a pod that was admitted before are replaced, so each of its selectors would look constant.
+    if injection.requested.conditions and not was_admitted:
         own_warnings += Waiter.of("Pod", request.object).warnings()
     patch = tuple(difference(request.object, injection.pod))
-    if injection.false_arrival:
-        own_warnings.append(injection.false_arrival)
     warnings = (*injection.warnings, *(f"konductor: {warning}" for warning in own_warnings))
     return Verdict(warnings=warnings, patch=patch, requested=injection.requested)
 
 
-def _is_written_by_hand(pod: KubePod) -> bool:
-    """Return whether a new pod has no workload, and is neither restored from a backup nor reviewed a second time."""
-    was_injected = SIDECAR_DROPPED in pod.annotations or any(is_ours(container) for container in pod.init_containers)
-    return not pod.controller and not was_injected
+def _was_admitted(pod: KubePod, *, asks: bool) -> bool:
+    """Return whether a new pod was injected before: it is restored from a backup, or reviewed a second time.
+
+    Unless the pod `asks` to wait, acquire or arrive, an injection has given it only variables.
+    """
+    if asks:
+        return Annotation.STATUS in pod.annotations
+    return any(has_marks(container) for container in pod.app_containers)
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:
@@ -117,7 +110,9 @@ def validate(request: Request, defaults: Defaults) -> Verdict:
         if request.kind in TEMPLATES:
             return Verdict(warnings=inspect(TEMPLATES[request.kind], request.object, request.old, defaults))
         if is_new_pod(request):
-            return Verdict(warnings=tuple(f"konductor: {warning}" for warning in misplaced(request.object)))
+            warnings, faults = misplaced(request.object)
+            warnings += refuse_added(request.object, faults)
+            return Verdict(warnings=tuple(f"konductor: {warning}" for warning in warnings))
     except InvalidInput as error:
         return Verdict(refusal=error.message)
     return _ALLOWED

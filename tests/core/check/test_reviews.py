@@ -24,7 +24,7 @@ spec:
 """
 RESOURCE = "apiVersion: example.org/v1\nkind: Task\nmetadata: {name: a}\nspec:\n"
 ANNOTATIONS = {
-    "konduktor.io/acquire-mutex: m": ("warning", "did you mean konductor.io/acquire-mutex"),
+    "konduktor.io/acquire-mutex: m": ("never", "did you mean konductor.io/acquire-mutex"),
     "konductor.io/main-container: mian": ("warning", "names mian, which the pod does not have"),
     "konductor.io/wait-for: 'job[a=b'": ("never", "lacks its closing bracket"),
     "konductor.io/wait-fro: job/a": ("never", "did you mean konductor.io/wait-for?"),

@@ -69,9 +69,9 @@ def test_a_key_ends_only_where_a_timeout_or_an_amount_follows(annotation, value,
         ("acquire-mutex", "file/SYS$USERS", "has a variable", "file/SYS%24USERS"),
     ],
 )
-def test_a_typo_that_may_come_from_data_gets_a_warning_and_a_finding(annotation, value, meant, literal):
+def test_a_typo_is_refused_with_both_spellings(annotation, value, meant, literal):
     found = verdict(pod(annotation, value))
-    assert (found.refusal, [meant in each and literal in each for each in found.warnings]) == (None, [True])
+    assert (meant in found.refusal, literal in found.refusal) == (True, True)
     assert literal in str(checked(str(pod(annotation, value))).findings)
     assert verdict(pod(annotation, literal)) == type(found)()
 

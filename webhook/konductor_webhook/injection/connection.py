@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.pods.parsed_annotations import ParsedAnnotations
     from konductor_core.values.shapes import Json
 
-__all__ = ["ConnectSetting", "connected_containers", "is_enabled", "namespace_may_decide"]
+__all__ = ["ConnectSetting", "connected_containers", "is_detected", "is_enabled", "namespace_may_decide"]
 
 type ConnectSetting = Literal["auto", "all", "detected"]
 """The chart value `webhook.connect`. `auto` means `all` in enabled namespaces, and `detected` in the others."""
@@ -54,7 +54,7 @@ def connected_containers(
         return []
     elif setting == "all":
         return names
-    return [container["name"] for container, path in containers if _is_detected(container, path)]
+    return [container["name"] for container, path in containers if is_detected(container, path)]
 
 
 def namespace_may_decide(pod: Json, setting: ConnectSetting) -> bool:
@@ -63,7 +63,7 @@ def namespace_may_decide(pod: Json, setting: ConnectSetting) -> bool:
         return False
     if _needs_no_redis(pod):
         return True
-    return setting != "all" and not all(_is_detected(container, path) for container, path in _containers(pod))
+    return setting != "all" and not all(is_detected(container, path) for container, path in _containers(pod))
 
 
 def is_enabled(namespace: Json) -> bool:
@@ -93,7 +93,7 @@ def _needs_no_redis(pod: Json) -> bool:
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
 
 
-def _is_detected(container: Json, path: str) -> bool:
+def is_detected(container: Json, path: str) -> bool:
     """Return whether a container's image, command, arguments or own variables name koncli or Konductor."""
     variables = named(container, "env", path)
     # In a second review, and in a copy of a pod, every container has variables of the first injection.

@@ -43,6 +43,7 @@ from konductor_core.pods.variables import Variables
 from konductor_core.rules.arrivals.attempts import called
 from konductor_core.values.index_ranges import is_within, ranges_of
 from konductor_core.values.kube_objects import JOB_INDEX, KubePod
+from konductor_core.values.references import Typo
 from konductor_core.values.shapes import items, mapping, named
 from konductor_webhook.injection.checks import (
     check_pod,
@@ -118,6 +119,8 @@ class Injection:
     pod: Json
     requested: ParsedAnnotations
     warnings: tuple[str, ...] = ()
+    typos: tuple[tuple[Annotation, str], ...] = ()
+    """Each annotation that has a `Typo`, with the explanation. Only the change that adds one is refused."""
     ambiguity: str = ""
     """Why the pod needs `acquire-for`, if it does. Only the change that adds such a pod or template is refused."""
     false_arrival: str = ""
@@ -165,7 +168,8 @@ def _inject_as_annotated(pod: Json, defaults: Defaults, job: PodJob) -> Injectio
         requested = replace(requested, renews=False)  # the permits of rate limits need no renewal
     if not requested.inject:  # the pod has opted out
         return Injection(original, requested)
-    typos = typo_warnings(resolved)
+    doubts = typo_warnings(resolved, annotations)
+    typos = tuple((annotation, text) for annotation, text in doubts if isinstance(text, Typo))
     if _is_index_done(annotations) and not windows_field(spec):  # the container of an idle pod needs Linux
         return Injection(_as_idle_pod(pod, requested, defaults), ParsedAnnotations())
     # The pod's arrival ID depends on its Job, which the API has not shown. `job.scheduled` then has the reason.
@@ -185,7 +189,7 @@ def _inject_as_annotated(pod: Json, defaults: Defaults, job: PodJob) -> Injectio
         # `starved` warns of containers whose memory limit is too low for koncli.
         warnings = [*unknown_containers(requested, spec), *starved(spec)]
         connected_pod = _final_pod(pod, resolved, _with_volumes(connected_spec))
-        return Injection(connected_pod, requested, _prefixed(warnings))
+        return Injection(connected_pod, requested, _prefixed(warnings), typos)
 
     # Check the spec against the annotations, and prepare Konductor's containers.
     plan = Plan.of(requested, own_init_containers(connected_spec))
@@ -197,7 +201,10 @@ def _inject_as_annotated(pod: Json, defaults: Defaults, job: PodJob) -> Injectio
     )
 
     # Collect the warnings about the pod as its author wrote it.
-    warnings = [*typos, *warnings_about(requested, spec), *starved(spec)]
+    warnings = [text for _, text in doubts if not isinstance(text, Typo)] + [
+        *warnings_about(requested, spec),
+        *starved(spec),
+    ]
     if plan.adds_containers:
         warnings += resource_warnings
         warnings += mesh_warnings(metadata, spec, defaults)
@@ -215,6 +222,7 @@ def _inject_as_annotated(pod: Json, defaults: Defaults, job: PodJob) -> Injectio
         injected_pod,
         requested,
         _prefixed(warnings),
+        typos,
         ambiguity=ambiguous_scope(plan, KubePod(pod)),
         false_arrival=exit_code_warning(KubePod(pod), requested),
     )

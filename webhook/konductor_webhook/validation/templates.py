@@ -4,30 +4,30 @@
 *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core import errors
 from konductor_core.check.check import check_alone
-from konductor_core.check.selector_faults import REFUSALS, Waiter
+from konductor_core.check.selector_faults import Waiter
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Plan
 from konductor_core.pods.typo_warnings import forbid_warnings, run_warnings
 from konductor_core.pods.variables import TemplateVariables, missing_values
-from konductor_core.rules.schedules import FIRST_CREATED
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
 from konductor_webhook.injection.checks import overrun
 from konductor_webhook.injection.environment import NO_JOB
 from konductor_webhook.injection.inject import inject
 from konductor_webhook.injection.limits import problems
+from konductor_webhook.validation.faults import Fault, faults_of, is_made_by_workload, is_surely_meant, refuse_added
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
@@ -38,10 +38,8 @@ __all__ = [
     "TEMPLATES",
     "Template",
     "acquire_namespace",
-    "added_selector_fault",
     "inspect",
     "is_known",
-    "is_made_by_workload",
     "misplaced",
     "parse_annotations",
     "superseded_warning",
@@ -81,22 +79,15 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     """
     if is_known(where, document, old):
         return ()
-    warnings = misplaced(document, where.template)
+    warnings, _ = misplaced(document, where.template)
 
     template = KubeObject(_at(document, where.template))
     injection, variables = _inject_template(where, document, defaults)
-    if injection.ambiguity:
-        ambiguity = variables.restored(injection.ambiguity)
-        # A workload that an operator creates has no author who could add `acquire-for`.
-        if not KubeObject(document).controller and _adds(attrgetter("ambiguity"), where, document, old, defaults):
-            raise InvalidInput(f"{'.'.join(where.template)}: {ambiguity}")
-        warnings.append(ambiguity)
-    if injection.false_arrival:
-        if _adds(attrgetter("false_arrival"), where, document, old, defaults):
-            raise InvalidInput(f"{'.'.join(where.template)}: {injection.false_arrival}")
-        warnings.append(injection.false_arrival)
-    if refusal := added_selector_fault(where.kind, document, old):
-        raise InvalidInput(f"{'.'.join(where.template)}: {refusal}")
+    faults = _faults(where, document, injection, variables)
+    try:
+        warnings += refuse_added(document, faults, _known_subjects(where, old, faults, defaults))
+    except InvalidInput as error:
+        raise InvalidInput(f"{'.'.join(where.template)}: {error.message}") from None
 
     if injection.requested.inject:  # the pods have not opted out
         missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
@@ -132,36 +123,21 @@ def _inject_template(where: Template, document: Json, defaults: Defaults) -> tup
         raise InvalidInput(message, hint=error.hint) from None
 
 
-def _adds(fault: Callable[[Injection], str], where: Template, document: Json, old: Json, defaults: Defaults) -> bool:
-    """Return whether this request adds a fault that the workload's template has. `fault` reads it from an injection.
-
-    That is not so if the template had the fault before, or if `koncli rerun` creates the workload.
-    """
-    if FIRST_CREATED in KubeObject(document).annotations:
-        return False
-    if not old:
-        return True
-    try:
-        earlier, _ = _inject_template(where, old, defaults)
-    except InvalidInput:  # this update repairs another fault
-        return False
-    return not fault(earlier)
+def _faults(where: Template, document: Json, injection: Injection, variables: TemplateVariables) -> list[Fault]:
+    """Return the faults of a workload, given the results of `_inject_template`."""
+    _, misspellings = misplaced(document, where.template)
+    faults = [*misspellings, *faults_of(where.kind, document, injection)]
+    return [fault._replace(text=variables.restored(fault.text)) for fault in faults]
 
 
-def added_selector_fault(kind: str, document: Json, old: Json) -> str:
-    """Return the refusal of a fault in the selectors of a workload or a pod, if this request adds it. Else "".
-
-    What a workload, an operator or `koncli rerun` creates adds no fault, because no author would see the refusal. An
-    operator's CronJob is refused nevertheless, as it would otherwise start early in silence.
-    """
-    new = KubeObject(document)
-    if FIRST_CREATED in new.annotations or (new.controller and kind != "CronJob"):
-        return ""
-    for refusal_of in REFUSALS:
-        refusal = refusal_of(Waiter.of(kind, document))
-        if refusal and not refusal_of(Waiter.of(kind, old)):
-            return refusal
-    return ""
+def _known_subjects(where: Template, old: Json, faults: list[Fault], defaults: Defaults) -> set[str]:
+    """Return the subjects of the faults that a workload had before an update. `faults` are its present ones."""
+    if not old or not faults:
+        return set()
+    # If the old template is invalid, this update repairs it, and must not be refused for what it may have kept.
+    with suppress(InvalidInput):
+        faults = _faults(where, old, *_inject_template(where, old, defaults))
+    return {fault.subject for fault in faults}
 
 
 def missing_value_warning(value: str) -> str:
@@ -195,14 +171,6 @@ _ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
 """Stands in for the scheduled time of the Jobs that do not exist yet."""
 _ANY_JOB: Final = {"kind": "Job", "name": "any", "uid": "any", "controller": True}
 """Stands in for the owner reference of a Job's pods."""
-
-
-def is_made_by_workload(document: Json) -> bool:
-    """Return whether a workload, whose template was checked already, created this pod or other workload."""
-    return KubeObject(document).controller.get("kind") in _WORKLOAD_KINDS
-
-
-_WORKLOAD_KINDS: Final = frozenset(kind for _, kind in TEMPLATES)
 
 
 def _at(document: Json, path: tuple[str, ...]) -> Json:
@@ -305,8 +273,8 @@ only names from the template, which lacks Konductor's containers."""
 _ANNOTATION_NAMES: Final = frozenset(Annotation)
 
 
-def misplaced(document: Json, template: tuple[str, ...] = ()) -> list[str]:
-    """Return a warning for each annotation or label that resembles an annotation of Konductor.
+def misplaced(document: Json, template: tuple[str, ...] = ()) -> tuple[list[str], list[Fault]]:
+    """Return a warning or a fault for each annotation or label that resembles an annotation of Konductor.
 
     `template` is the path of the pod template, and empty for a pod. Raises `InvalidInput` if one of Konductor's
     annotations is among labels or in metadata above the template, unless the template has that annotation too.
@@ -315,15 +283,21 @@ def misplaced(document: Json, template: tuple[str, ...] = ()) -> list[str]:
     levels = list(_metadata_levels(document, template))
     pod_place, pod_metadata = levels[-1]
     pod_annotations = mapping(pod_metadata, "annotations", f"{pod_place}.")
-    warnings = []
+    warnings, faults = [], []
     for place, metadata in levels:
         for what in ("annotation", "label"):
             for name in mapping(metadata, f"{what}s", f"{place}."):
                 if name in _ANNOTATION_NAMES and name not in pod_annotations:
                     raise InvalidInput(f"{what} {name} stands in {place}, where nothing reads it: move it to {target}")
-                if (similar := resembled(str(name))) is not None:
-                    warnings.append(f"{what} {name} has no effect: did you mean {similar} in {target}?")
-    return warnings
+                similar = resembled(str(name))
+                if similar is None:
+                    continue
+                text = f"{what} {name} has no effect: did you mean {similar} in {target}?"
+                if what == "annotation" and is_surely_meant(str(name), similar):
+                    faults.append(Fault(name, text))
+                else:
+                    warnings.append(text)
+    return warnings, faults
 
 
 def _metadata_levels(document: Json, template: tuple[str, ...]) -> Iterator[tuple[str, Json]]:
