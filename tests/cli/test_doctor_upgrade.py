@@ -194,6 +194,23 @@ def test_selectors_without_a_count_are_listed_with_what_they_would_await():
     }
 
 
+def test_slips_and_containers_that_only_read_a_variable_are_listed():
+    misspelled = template()
+    misspelled["metadata"]["annotations"] = {"konduktor.io/acquire-mutex": "db", "wait-for": "postgres:5432"}
+    assert listed(
+        workload("Deployment/web", misspelled),
+        workload("Job/typos", template(acquire_mutex="table/orders:10m", run="${CI_PIPELINE_ID}")),
+        workload("Job/reader", template("./export $KONDUCTOR_RUN", run="v1")),
+        workload("Job/connected", template("./export $KONDUCTOR_RUN", run="v1", connect="main")),
+        workload("Job/client", template("koncli barrier wait b/$KONDUCTOR_RUN", run="v1")),
+        admitted("plain", template("./export", acquire_mutex="table/logs%3A30d", run="v1")),
+    ) == {
+        "deployment/web": {"slips": "konduktor.io/acquire-mutex"},
+        "job/typos": {"slips": "konductor.io/acquire-mutex, konductor.io/run"},
+        "job/reader": {"read-variables": "main"},
+    }
+
+
 @pytest.fixture
 def kubectl(tmp_path) -> Kubectl:
     return Kubectl(tmp_path / "kubectl")

@@ -31,6 +31,14 @@ class Change(Enum):
         "a Job or pod without an owner is refused if you create it again with a selector that has no count",
         "end the selector in the number of Jobs, or in :1 to keep its old meaning",
     )
+    SLIPS = (
+        "a workload or pod with a misspelled prefix, or a typo in a key or run, is refused if you create it again",
+        "correct the annotation: koncli check says how, and gives the escaped form of a key that is meant",
+    )
+    READ_VARIABLES = (
+        "a container that names Konductor only to read a variable such as $KONDUCTOR_RUN is not detected as a client",
+        "if it uses koncli or the library, name it in konductor.io/connect",
+    )
 
     @property
     def id(self) -> str:

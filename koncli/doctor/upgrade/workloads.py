@@ -1,17 +1,24 @@
 """Finds the workloads that the new defaults affect. Does no I/O."""
 
 from collections import defaultdict
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from koncli.doctor.upgrade.changes import Affected, Change
 from konductor_core.check.selector_faults import ANY_TIME, Waiter, WrittenSelector
 from konductor_core.check.templates import templates_in
+from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.sentences import named
-from konductor_core.pods.annotations import PREFIX, Annotation
+from konductor_core.pods.annotations import PREFIX, Annotation, resembled
 from konductor_core.pods.due_jobs import CronJobSchedule, due_jobs
-from konductor_core.pods.variables import Variables
+from konductor_core.pods.typo_warnings import typo_warnings
+from konductor_core.pods.variables import TemplateVariables, Variables
 from konductor_core.rules.schedules import FIRST_CREATED
-from konductor_core.values.kube_objects import KubeObject, KubePod
+from konductor_core.values.kube_objects import KubeObject, KubePod, containers_of
+from konductor_core.values.references import Typo
+from konductor_webhook.injection.connection import is_detected
+from konductor_webhook.injection.environment import INJECTED_VARIABLES, without_variable_reads
+from konductor_webhook.validation.faults import is_surely_meant
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -33,9 +40,36 @@ def affected_workloads(inventory: Inventory) -> Iterator[Affected]:
     """Yield each change that affects a workload, once for all its pods."""
     for workload, pod in _pod_of_each_workload(inventory).items():
         is_injected = not inventory.is_ignored(workload.namespace) and not _has(pod, Annotation.INJECT, "false")
-        if is_injected and _has(pod, Annotation.API, "true"):
-            yield Affected(Change.API_LOCKS, workload.namespace, f"{workload.kind.lower()}/{workload.name}")
+        if not is_injected:
+            continue
+        place = workload.namespace, f"{workload.kind.lower()}/{workload.name}"
+        if _has(pod, Annotation.API, "true"):
+            yield Affected(Change.API_LOCKS, *place)
+        if names := _annotations_with_slips(pod):
+            yield Affected(Change.SLIPS, *place, ", ".join(names))
+        if _is_annotated(pod) and Annotation.CONNECT not in pod.annotations and (names := _reading_containers(pod)):
+            yield Affected(Change.READ_VARIABLES, *place, ", ".join(names))
     yield from _affected_selectors(inventory)
+
+
+def _annotations_with_slips(pod: KubePod) -> list[str]:
+    """Return the names of the annotations that have a wrong prefix or a `Typo`, and that the webhook now refuses."""
+    names = [name for name in pod.annotations if (similar := resembled(name)) and is_surely_meant(name, similar)]
+    with suppress(InvalidInput):  # the webhook has always refused such annotations
+        replaced = TemplateVariables(pod.labels, pod.annotations, ANY_TIME).replaced()
+        names += [name for name, text in typo_warnings(replaced, pod.annotations) if isinstance(text, Typo)]
+    return sorted(set(names))
+
+
+def _reading_containers(pod: KubePod) -> list[str]:
+    """Return the containers whose only sign of using Redis was that they read one of Konductor's variables."""
+    names = []
+    for container in containers_of(pod.spec):
+        own_variables = [entry for entry in container.get("env") or () if entry["name"] not in INJECTED_VARIABLES]
+        code = str([container.get("command"), container.get("args"), own_variables])
+        if without_variable_reads(code) != code and not is_detected(container, ""):
+            names.append(container["name"])
+    return names
 
 
 def _affected_selectors(inventory: Inventory) -> Iterator[Affected]:
