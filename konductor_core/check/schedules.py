@@ -175,10 +175,8 @@ def _mismatch(wait: _Wait, start: datetime | None, run: str) -> str:
         return f"no Job of cronjob/{jobs.idle[0].name} is due then: give them the same days, or {_SHIFT_REMEDY}"
     if wait.needed is not None and wait.needed != jobs.total and not jobs.unknown:
         effect = "never starts" if wait.needed > jobs.total else "may start early"
-        return (
-            f"the schedules have {counted(jobs.total, 'Job')} then, not {wait.needed}, so it {effect}: leave out the "
-            "count, and wait for cronjob/NAME"
-        )
+        remedy = "leave out the count" if wait.waiter.has_dated_runs else "wait for cronjob/NAME without a count"
+        return f"the schedules have {counted(jobs.total, 'Job')} then, not {wait.needed}, so it {effect}: {remedy}"
     if start and jobs.late:
         midpoint, job = jobs.late
         if start < midpoint:
