@@ -6,4 +6,4 @@ migration:
     konductor.io/run: *version
 podAnnotations:
   konductor.io/run: *version
-  konductor.io/wait-for: job[app.kubernetes.io/instance=shop,app.kubernetes.io/component=migrate]
+  konductor.io/wait-for: job[app.kubernetes.io/instance=shop,app.kubernetes.io/component=migrate]:1
