@@ -115,7 +115,7 @@ def cron_job(name, script, run="$(scheduled:%Y-%m-%d)", **annotations):
     return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": spec}
 
 
-@pytest.mark.parametrize("wait_for", ["cronjob/eu, cronjob/us", "job[app=etl]"])
+@pytest.mark.parametrize("wait_for", ["cronjob/eu, cronjob/us", "job[app=etl]:3"])
 async def test_the_one_job_of_a_cron_job_counts_for_each_run_of_its_format(any_server, tmp_path, wait_for):
     documents = [
         cron_job("eu", "true"),
