@@ -19,7 +19,7 @@ from koncli.arguments.parameters import COUNT, timeout_option
 from koncli.arguments.usage import Command
 from koncli.output.formats import as_called, message
 from koncli.terminated import TerminatedError
-from konductor_core.errors import Denied, InvalidInput, NotFound, quoted
+from konductor_core.errors import Denied, InvalidInput, KonductorError, NotFound, quoted
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.holds import HoldEnd
@@ -134,10 +134,16 @@ def _backfill_range(app: App, api: KubernetesApi, named: _Subject, options: _Opt
     backfill = RangeBackfill(api, runs, options.parallel or 1)
     try:
         backfill.run(start_run)
-    finally:
-        if backfill.unfinished:
-            command = _range_command(app, named._replace(run=backfill.unfinished[0]), options)
-            message(f"the backfill has stopped. Once no Job of the remaining runs is running, continue with: {command}")
+    except BaseException as error:
+        remaining = backfill.unfinished or runs[-1:]  # a signal may come just after the last run has ended
+        command = _range_command(app, named._replace(run=remaining[0]), options)
+        advice = f"the backfill has stopped at run {remaining[0]}; when its Jobs no longer run, continue with {command}"
+        if isinstance(error, KonductorError):
+            # A hint may say to repeat the command, but the whole range would repeat the runs that have succeeded.
+            error.hint = f"{error.hint}; {advice}" if error.hint else advice
+        else:
+            message(advice)
+        raise
     message(f"done: all runs from {runs[0]} to {runs[-1]} have ended")
 
 

@@ -57,11 +57,11 @@ def test_a_stopped_range_is_finished_by_the_command_that_it_prints(cluster, caps
         return "Failed" if how == "failure" else None
 
     end_one_job_per_list(cluster, end)
-    with pytest.raises(KeyboardInterrupt if how == "signal" else Failed):
+    with pytest.raises(KeyboardInterrupt if how == "signal" else Failed) as stop:
         backfill(cluster, RANGE, skip_pod_check=True)
     assert stages(cluster) == ["extract", "report"] * 2
-    command = f"koncli rerun cronjob/report --run {MONDAY}..{TUESDAY} --from-start --skip-pod-check --namespace etl\n"
-    assert capsys.readouterr().err.endswith(command)
+    command = f"koncli rerun cronjob/report --run {MONDAY}..{TUESDAY} --from-start --skip-pod-check --namespace etl"
+    assert (capsys.readouterr().err.strip() if how == "signal" else stop.value.hint).endswith(command)
     end_one_job_per_list(cluster)
     assert (backfill(cluster, f"{MONDAY}..{TUESDAY}"), cluster.created[0]) == (["extract", "report"] * 2, OF_MONDAY)
 
