@@ -5,7 +5,7 @@ import pytest
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from tests.cli.rerun.cluster import forbidden
 from tests.cli.rerun.given import pod_of, running_pod
-from tests.cli.rerun.test_backfill import NIGHT, existing, name_at, stage
+from tests.cli.rerun.nights import NIGHT, existing, name_at, stage
 
 FIRST, SECOND = name_at("extract", 1), name_at("extract", 2)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.errors import Failed, InvalidInput
-from tests.cli.rerun.test_backfill import backfill, name_at, refused, stage, stages
+from tests.cli.rerun.nights import backfill, name_at, refused, stage, stages
 
 FRIDAY, MONDAY, TUESDAY = "2024-12-13", "2024-12-16", "2024-12-17"
 RANGE = f"{FRIDAY}..{TUESDAY}"

@@ -12,9 +12,7 @@ from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef
 from tests.controller.wiring.gated import is_gated
 from tests.controller.wiring.replica import Replica, _without_sockets
-from tests.controller.wiring.waiting.revisions import SOON, cron_job, owned_by
-from tests.controller.wiring.waiting.shop import GATED, restart_controller, set_job, starts
-from tests.controller.wiring.waiting.test_cron_job_runs import (
+from tests.controller.wiring.waiting.nights import (
     DATE,
     EXTRACTS,
     LONG,
@@ -25,6 +23,8 @@ from tests.controller.wiring.waiting.test_cron_job_runs import (
     report_starts,
     scheduled,
 )
+from tests.controller.wiring.waiting.revisions import SOON, cron_job, owned_by
+from tests.controller.wiring.waiting.shop import GATED, restart_controller, set_job, starts
 
 __all__ = ["_without_sockets"]
 
