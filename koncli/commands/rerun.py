@@ -137,7 +137,7 @@ def _backfill_range(app: App, api: KubernetesApi, named: _Subject, options: _Opt
     except BaseException as error:
         remaining = backfill.unfinished or runs[-1:]  # a signal may come just after the last run has ended
         command = _range_command(app, named._replace(run=remaining[0]), options)
-        advice = f"the backfill has stopped at run {remaining[0]}; when its Jobs no longer run, continue with {command}"
+        advice = f"the backfill has stopped at run {remaining[0]}; once none of its Jobs is working, run {command}"
         if isinstance(error, KonductorError):
             # A hint may say to repeat the command, but the whole range would repeat the runs that have succeeded.
             error.hint = f"{error.hint}; {advice}" if error.hint else advice

@@ -126,7 +126,7 @@ async def test_the_report_follows_each_due_job_and_the_tools_name_the_missed_one
         said = " ".join(cause["text"] for cause in causes)
         assert all(f"cronjob/{customer.name} for {moment.isoformat()}" in said for customer, moment in missed), said
         assert (said.count("the Job of"), "suspended" in said) == (len(missed), kind_of_day == "suspended"), said
-        commands = {remedy["command"] for cause in causes for remedy in cause["remedies"]}
+        commands = {remedy["command"] for cause in causes for remedy in cause["remedies"] if "command" in remedy}
         assert commands == {f"koncli rerun --run {day} -n etl"}
         assert night.jobs_of_rerun(str(day)) == {customer.job_name(moment) for customer, moment in missed}
     for customer, moment in missed:

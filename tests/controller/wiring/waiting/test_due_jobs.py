@@ -68,7 +68,9 @@ async def test_each_due_time_needs_its_own_job_however_many_others_there_are(wor
     command = f"koncli rerun --run {NIGHT} -n etl"
     assert told(world) == [("WaitBlocked", f"waits for {wait_for}: {lack}: to create the missing Jobs, run {command}")]
     found = cause(world)
-    assert (found.text, [remedy.command for remedy in found.remedies]) == (f"{wait_for} {lack}", [command])
+    repair, *overrides = found.remedies
+    assert (found.text, repair.command) == (f"{wait_for} {lack}", command)
+    assert ["remove the selected label" in remedy.text for remedy in overrides] == [True] * (wait_for == EXTRACTS)
     await extract(world, "Complete", hour=2, name="extract-by-hand")
     assert not is_gated(world)
 

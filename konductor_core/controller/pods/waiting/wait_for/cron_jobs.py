@@ -139,7 +139,7 @@ def _obstacle(selector: str, run: str, due: DueJobs, *, is_home: bool) -> tuple[
     """
     if due.unknown:
         reason = due.unknown[0] if is_home else "a CronJob has no fixed times, or another form of run"
-        remedy = f"give that CronJob fixed times and the pod's form of run; {_ADD_COUNT}"
+        remedy = f"correct the konductor.io/run or the schedule of that CronJob; {_ADD_COUNT}"
         return f"has unknown Jobs in run {run}, because {reason}", remedy
     if due.jobs:
         return "", ""
