@@ -1,7 +1,7 @@
 """A scenario is one value of each dimension. A seed gives scenarios that cover all pairs, and further ones."""
 
 import random
-from itertools import product
+from itertools import combinations, product
 
 import covertable
 
@@ -168,11 +168,15 @@ def _completed(fixed: dict[str, str], chance: random.Random, siblings=()) -> dic
 
 
 def _constraints() -> list[dict]:
-    constraints = []
-    for dimension, values in TABLE.items():
-        for name, value in values.items():
-            for other, allowed in value.needs.items():
-                is_absent = {"operator": "ne", "left": dimension, "value": name}
-                is_met = {"operator": "in", "left": other, "values": allowed}
-                constraints.append({"operator": "or", "conditions": [is_absent, is_met]})
-    return constraints
+    """Return one constraint for each two dimensions. covertable evaluates them very often, so each is one lookup."""
+    dimensions = [(one, other) for one, other in combinations(TABLE, 2) if _excluded_pairs(one, other)]
+    return [_constraint(one, other) for one, other in dimensions]
+
+
+def _excluded_pairs(one: str, other: str) -> set[tuple[str, str]]:
+    return {pair for pair in product(TABLE[one], TABLE[other]) if conflict(dict(zip((one, other), pair, strict=True)))}
+
+
+def _constraint(one: str, other: str) -> dict:
+    excluded = _excluded_pairs(one, other)
+    return {"operator": "fn", "requires": [one, other], "evaluate": lambda row: (row[one], row[other]) not in excluded}
