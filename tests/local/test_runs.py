@@ -304,8 +304,10 @@ def test_an_init_container_locks_and_the_app_unlocks_three_ttls_later(locks: lis
 
 
 def test_a_restarted_container_gets_its_lock_again_which_ends_with_the_pod(local: Local) -> None:
-    script = f"{TRY} koncli mutex lock m || exit 9; test $n -gt 0"
+    script = f"{TRY} echo start $KONDUCTOR_LOCAL_CONTAINER; koncli mutex lock m || exit 9; test $n -gt 0"
     first = job("first", script, restartPolicy="OnFailure", **SCRATCH)
     result = local.run(konductor("Mutex", "m"), first, job("second", "koncli mutex lock m; true"))
     assert result.code == 0, result
     assert sum(line.startswith("locked mutex/m") for line in result.said()) == 3
+    # Only this tells the starts apart. Their processes look alike if the kernel reuses the number of a PID namespace.
+    assert len({line for line in result.said() if line.startswith("start main:")}) == 2

@@ -64,7 +64,7 @@ class Host:
         path = os.pathsep.join((str(self.provided.programs), *self.search, self.inherited.get("PATH", os.defpath)))
         return kept | {"PATH": path, "KUBECONFIG": os.devnull, **self.run_variables, **connection}
 
-    def variables(self, container: Container, spec: PodSpec, identity: Identity) -> dict[str, str]:
+    def variables(self, container: Container, spec: PodSpec, identity: Identity, restarts: int = 0) -> dict[str, str]:
         """Return the container's environment: the base, what Kubernetes and the webhook add, and the manifest's."""
         base = self.base_variables(container) | {
             "HOSTNAME": (spec.hostname or identity.name)[:63],
@@ -72,15 +72,17 @@ class Host:
             "KONDUCTOR_POD_NAMESPACE": identity.namespace,
             "KONDUCTOR_POD_UID": identity.uid,
             "KONDUCTOR_NODE_NAME": identity.node,
-            LOCAL_CONTAINER: f"{container.name}:local",
+            LOCAL_CONTAINER: f"{container.name}:{restarts}",  # a later start may take over the locks of an earlier one
         }
         if identity.index is not None:
             base["JOB_COMPLETION_INDEX"] = str(identity.index)
         return environment(container, spec, identity, self.sources, base)
 
-    def launch(self, container: Container, spec: PodSpec, identity: Identity, volumes: PodVolumes) -> Launch:
+    def launch(
+        self, container: Container, spec: PodSpec, identity: Identity, volumes: PodVolumes, restarts: int
+    ) -> Launch:
         """Return the launch of one container. Raises `InvalidInput` if a volume cannot be mounted."""
-        variables = self.variables(container, spec, identity)
+        variables = self.variables(container, spec, identity, restarts)
         argv = [expand(text, variables) for text in (*container.command, *container.args)]
         mounts = volumes.mounts(container, lambda text: expand(text, variables))
         mounts += self.provided.mounts(argv, [target for _, target, _ in mounts])

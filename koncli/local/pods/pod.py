@@ -414,7 +414,7 @@ class Pod:
         name = run.container.name
         try:
             self._volumes = self._volumes or self._host.volumes.make(self.identity, self.spec)
-            launch = self._host.launch(run.container, self.spec, self.identity, self._volumes)
+            launch = self._host.launch(run.container, self.spec, self.identity, self._volumes, run.restarts)
             process = await Process.start(launch, on_lines)
         except (KonductorError, OSError) as error:
             run.has_started.set()  # or the pod would wait for ever for a sidecar that cannot start
@@ -468,7 +468,8 @@ class Pod:
         def launch(command: tuple[str, ...]) -> Launch:
             assert self._volumes is not None  # noqa: S101 - made before the container started
             with_command = dataclasses.replace(container, command=command, args=())
-            return self._host.launch(with_command, self.spec, self.identity, self._volumes)
+            restarts = self.containers[container.name].restarts
+            return self._host.launch(with_command, self.spec, self.identity, self._volumes, restarts)
 
         return launch
 
