@@ -19,6 +19,12 @@ pytestmark = pytest.mark.server
 GATES: Final = kmock.resource(GROUP, VERSION, "gates")
 
 
+@pytest.fixture(autouse=True)
+def _without_time_limit(monkeypatch):
+    """The webhook admits a Gate after 2 s of searching, so a stalled machine would decide in place of the search."""
+    monkeypatch.setattr(lookups, "SEARCH_TIMEOUT", None)
+
+
 def gate(name: str, *targets: str, namespace: str = "etl") -> dict[str, Any]:
     """Return a gate that waits for others, written as `name` or `namespace/name`."""
     conditions = []
