@@ -58,7 +58,7 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     if condition.outlook == "absent" and condition.jobs:  # the Jobs were due by the schedules of their CronJobs
         yield Remedy("create the missing Jobs", rerun_command(condition.run, target.namespace), is_rerun=True)
         if not selected_owner(condition.check.name):
-            text = "to go on without a CronJob's Jobs, delete it, or remove the selected label from its jobTemplate"
+            text = "to go on without them, delete their CronJob, or remove the selected label from its jobTemplate"
             yield Remedy(text, type="override", risk="no run waits for that CronJob any more")
     elif condition.check.remedy:
         yield _of_deleted_job(graph, target, condition) or Remedy(condition.check.remedy)
