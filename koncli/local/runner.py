@@ -312,6 +312,8 @@ class Runner:
     async def _announce(self, outcome: Outcome, cluster: LocalCluster) -> Outcome:
         """Print a failure before the remaining pods are stopped. With `--stay`, leave them running until a signal."""
         still_running = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
+        if self.options.ui:
+            still_running.append("the web UI")
         if self.options.stay and self._outcome is None and still_running:
             return await self._stay(outcome, still_running)
         if outcome.code != 0:

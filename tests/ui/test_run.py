@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import Page
 
     from tests.local.running import Local, Manifest
+    from tests.support.servers import Server
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "etl-pipeline"
 
@@ -105,3 +106,14 @@ def test_the_manifests_and_the_pods_of_a_run_give_each_link_one_arrow(local: Loc
         "publish waits for barrier/loaded/monday",
         "report waits for job[stage=extract]",
     ]
+
+
+def test_the_page_stays_after_a_success_on_an_external_redis(local: Local, page: Page, valkey_server: Server) -> None:
+    run = local.start(job("load", "true"), args=("--ui", "--redis-url", valkey_server.url))
+    address = run.wait_for("watch the run at ").split()[-1]
+    assert run.wait_for("complete: ").endswith("running until Ctrl-C: the web UI\n")
+    page.goto(address)
+    expect(page.get_by_role("heading", level=1)).to_have_text("Pipeline")
+    page.close()
+    run.signal(signal.SIGINT)
+    assert run.finish().code == 0
