@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from konductor_core.controller.watches.access import configuration
 from konductor_core.kube_client import Forbidden, KubernetesClient, ObjectMissing, rules
+from konductor_core.kube_http import HttpKubernetesClient
 from konductor_core.models import SPECS
 from konductor_core.values.identity import ObjectRef
 from tests.deploy.rendering import ROOT
@@ -92,7 +93,7 @@ async def control_plane() -> AsyncIterator[ControlPlane]:
     kubectl("apply", "--server-side", "-f", crds)
     kubectl("wait", "--for=condition=Established", "-f", crds)
     try:
-        async with KubernetesClient(settings, "konductor-benchmark", RULES) as api:
+        async with HttpKubernetesClient(settings, "konductor-benchmark", RULES) as api:
             plane = ControlPlane(kubeconfig, api, address)
             async with plane.namespaces(SYSTEM):
                 yield plane

@@ -13,7 +13,8 @@ import click
 
 from konductor_core.controller.datastore.redis_tls import certificate_of
 from konductor_core.controller.watches.access import connect
-from konductor_core.kube_client import ApiError, Conflict, in_cluster
+from konductor_core.kube_client import ApiError, Conflict
+from konductor_core.kube_http import in_cluster
 from konductor_core.pods.annotations import REDIS_CERTIFICATE
 from konductor_core.values.identity import ObjectRef
 

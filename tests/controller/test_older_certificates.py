@@ -12,7 +12,8 @@ from aiohttp import web
 from kubernetes.aio.client import Configuration
 
 from konductor_core.controller.handlers import login
-from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope, rules
+from konductor_core.kube_client import ApiUnavailable, Scope, rules
+from konductor_core.kube_http import HttpKubernetesClient
 from tests.support.certificates import FLAWS, Authority
 from tests.support.servers import free_port
 
@@ -40,7 +41,7 @@ async def api_server(authority):
 
 def own_client(configuration):
     """Return the client of the controller and of the webhook."""
-    return KubernetesClient(configuration, "tests", rules("list watch", "Pod"), backoff=())
+    return HttpKubernetesClient(configuration, "tests", rules("list watch", "Pod"), backoff=())
 
 
 async def call(configuration):

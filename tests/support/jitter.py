@@ -20,7 +20,7 @@ from konductor_core.controller import main
 from konductor_core.controller.controller import Controller
 from konductor_core.controller.leader import Leader
 from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
-from konductor_core.kube_client import KubernetesClient
+from konductor_core.kube_http import HttpKubernetesClient
 
 __all__ = ["Jitter"]
 
@@ -45,7 +45,7 @@ class Jitter:
 
     def delay_calls(self, patch):
         """Delay the calls that controllers and webhooks of this process make."""
-        call_api, exchange = KubernetesClient._call, AsyncConnection.exchange
+        call_api, exchange = HttpKubernetesClient._call, AsyncConnection.exchange
 
         async def delayed_call(client, *arguments, **options):
             await self.delay()
@@ -63,7 +63,7 @@ class Jitter:
             await self.delay()
             return reply
 
-        patch.setattr(KubernetesClient, "_call", delayed_call)
+        patch.setattr(HttpKubernetesClient, "_call", delayed_call)
         patch.setattr(AsyncConnection, "exchange", delayed_exchange)
         for part in (Controller, Leader):
             patch.setattr(part, "run", _in_controller(part.run))

@@ -7,7 +7,8 @@ from kubernetes.aio.client import Configuration
 from kubernetes.aio.config import ConfigException, load_incluster_config, load_kube_config
 
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.kube_client import KubernetesClient, RbacRule, rules
+from konductor_core.kube_client import RbacRule, rules
+from konductor_core.kube_http import HttpKubernetesClient
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONTROLLER
 
@@ -59,10 +60,10 @@ def connect(
     settings: Configuration,
     observe: Callable[[RbacRule, int], None] | None = None,
     gate_kinds: Collection[ApiKind] = (),
-) -> KubernetesClient:
+) -> HttpKubernetesClient:
     """Return an API client with the controller's `RULES`, and the right to read `gate_kinds`.
 
     `observe` is called after each request, with the RBAC rule that the request uses and the HTTP status.
     """
     gate_rules = rules("get list watch", *(str(kind) for kind in gate_kinds))
-    return KubernetesClient(settings, CONTROLLER, RULES | gate_rules, observe=observe)
+    return HttpKubernetesClient(settings, CONTROLLER, RULES | gate_rules, observe=observe)

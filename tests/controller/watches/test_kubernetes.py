@@ -11,6 +11,7 @@ from kubernetes.aio.client import Configuration
 
 from konductor_core.errors import KonductorError
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope, rules
+from konductor_core.kube_http import HttpKubernetesClient
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import pods
 from tests.controller.stage import Stage
@@ -30,7 +31,7 @@ async def client_of(answer: Callable[[web.BaseRequest], tuple[int, dict[str, Any
 
     async with RawTestServer(handle) as server:
         configuration = Configuration(host=str(server.make_url("")).rstrip("/"))
-        async with KubernetesClient(configuration, "tester", rules("get list", "Pod")) as client:
+        async with HttpKubernetesClient(configuration, "tester", rules("get list", "Pod")) as client:
             yield client
 
 
@@ -48,7 +49,7 @@ async def test_a_deletion_spares_a_later_object_of_the_same_name(any_server):
     ref = ObjectRef("Pod", "etl", "p")
     async with (
         Stage(any_server.url) as stage,
-        KubernetesClient(Configuration(host=stage.api_url), "tester", rules("get delete", "Pod")) as client,
+        HttpKubernetesClient(Configuration(host=stage.api_url), "tester", rules("get delete", "Pod")) as client,
     ):
         uid = await pods.new(stage, "p")
         assert not await client.delete(ref, "the uid of its predecessor")
@@ -87,7 +88,7 @@ async def test_the_proxy_of_the_environment_is_used_except_for_the_hosts_of_no_p
         return web.json_response({"asked": request.headers["Host"]})
 
     async def asked(server: str) -> dict[str, Any] | None:
-        async with KubernetesClient(Configuration(host=server), "tester", rules("get", "Pod")) as client:
+        async with HttpKubernetesClient(Configuration(host=server), "tester", rules("get", "Pod")) as client:
             return await client.get(ObjectRef("Pod", "etl", "p"))
 
     async with RawTestServer(handle) as proxy:
@@ -137,7 +138,9 @@ async def test_watches_leave_the_connections_of_calls_free():
     async with RawTestServer(handle) as server, AsyncExitStack() as stack, asyncio.timeout(PATIENCE):
         configuration = Configuration(host=str(server.make_url("")).rstrip("/"))
         configuration.connection_pool_maxsize = 2
-        client = await stack.enter_async_context(KubernetesClient(configuration, "tester", rules("get watch", "Pod")))
+        client = await stack.enter_async_context(
+            HttpKubernetesClient(configuration, "tester", rules("get watch", "Pod"))
+        )
         stack.callback(ended.set)
         for _ in range(3):
             await anext(await stack.enter_async_context(aclosing(client.watch(Scope("Pod"), "1"))))

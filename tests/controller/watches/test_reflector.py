@@ -11,7 +11,8 @@ from kubernetes.aio.client import Configuration
 
 from konductor_core.controller.watches.cluster_cache import Namespace, Table
 from konductor_core.controller.watches.reflector import NAMESPACES, NamespaceReflectors, Reflector
-from konductor_core.kube_client import KubernetesClient, Scope, rules
+from konductor_core.kube_client import Scope, rules
+from konductor_core.kube_http import HttpKubernetesClient
 from tests.controller.stage import eventually
 from tests.support.http_servers import AbruptServer
 
@@ -65,7 +66,9 @@ async def followed(script: Script) -> AsyncIterator[Table[str, Namespace]]:
     async with AbruptServer(script.answer) as server:
         server.runner._shutdown_timeout = 0.05  # type: ignore[union-attr]  # it waits for watches otherwise
         configuration = Configuration(host=str(server.make_url("")).rstrip("/"))
-        async with KubernetesClient(configuration, "tester", rules("list watch", "Namespace"), backoff=()) as client:
+        async with HttpKubernetesClient(
+            configuration, "tester", rules("list watch", "Namespace"), backoff=()
+        ) as client:
             task = asyncio.create_task(Reflector(client, Scope("Namespace"), table, Namespace.of).run())
             try:
                 yield table

@@ -36,7 +36,8 @@ from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.flows.protocol.objects import keys_of
-from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, ObjectMissing
+from konductor_core.kube_client import ApiUnavailable, Conflict, ObjectMissing
+from konductor_core.kube_http import HttpKubernetesClient
 from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
 from konductor_core.values.durations import HOUR, rfc3339
 from konductor_core.values.guests import SHARED_WITH
@@ -133,7 +134,7 @@ class MemoryStore(RedisStore):
             yield await self.messages.get()
 
 
-class MemoryApi(KubernetesClient):
+class MemoryApi(HttpKubernetesClient):
     """Checks the controller's rights, uids and versions. A deleted pod stays, as in its grace period.
 
     `calls` has verb and kind of each call. `before_call` is called with the verb, and may change the objects. Unless

@@ -5,7 +5,8 @@ import base64
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from konductor_core.certificates.secret import TRIES
-from konductor_core.kube_client import ApiError, Conflict, KubernetesClient, Scope, in_cluster, rules
+from konductor_core.kube_client import ApiError, Conflict, Scope, rules
+from konductor_core.kube_http import HttpKubernetesClient, in_cluster
 from konductor_core.models.registry import SPECS
 from konductor_core.pods.annotations import WEBHOOK
 from konductor_core.values.identity import ObjectRef
@@ -44,7 +45,7 @@ class Cluster:
     """
 
     def __init__(self, configuration: Configuration, namespace: str) -> None:
-        self.api = KubernetesClient(configuration, WEBHOOK, RULES, backoff=())
+        self.api = HttpKubernetesClient(configuration, WEBHOOK, RULES, backoff=())
         self.secret = ObjectRef("Secret", namespace, WEBHOOK)
         """The Secret with the webhook's certificate. It has the webhook's name, as both configurations do."""
 
