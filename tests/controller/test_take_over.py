@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 
-from konductor_core.controller.controller import MAX_STALL_SECONDS
+from konductor_core.controller.http_answers import MAX_STALL_SECONDS
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.identity import API_VERSION, Kind
 from tests.controller.emulation.api import resource_of

@@ -198,7 +198,7 @@ async def test_jobs_that_the_release_has_counted_a_moment_ago_do_not_count_again
             old.process.terminate()
             await old.ended()
         async with stage.controller() as controller:
-            settled = controller.arrivals._settled
+            settled = controller.pods.arrivals._settled
             await eventually(lambda: settled.get(pods.uid_of(stage, "extract")), "the pod was looked at")
             await workloads.remove_job(stage, "extract")
             await pods.delete(stage, "extract")

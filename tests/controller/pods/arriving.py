@@ -44,7 +44,7 @@ async def quiet(stage: Stage, controller: Controller) -> None:
     await pods.new(stage, "last", metadata=arriving("last"))
     await pods.end(stage, "last")
     await arrived(stage, pods.uid_of(stage, "last"), name="last")
-    await eventually(lambda: not controller.arrivals._queue.backlog(), "the queue is empty")
+    await eventually(lambda: not controller.pods.arrivals._queue.backlog(), "the queue is empty")
 
 
 B = Kind.BARRIER

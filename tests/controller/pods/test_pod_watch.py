@@ -46,7 +46,7 @@ async def test_pods_from_before_the_label_are_followed_until_they_end(any_server
 
 async def test_leases_of_pods_without_the_label_end_with_their_pods(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
-        controller.reclaim._sweep_interval = 0.2
+        controller.pods.reclaim._sweep_interval = 0.2
         await stage.konductor.semaphore("s").define(5)
         uid = await pods.new(stage, "connected", labelled=False)
         await pods.new(stage, "by-name", labelled=False)
@@ -55,7 +55,7 @@ async def test_leases_of_pods_without_the_label_end_with_their_pods(any_server: 
         await pods.acquire(stage, "by-name", pod="by-name", uid=pods.uid_of(stage, "by-name"))
         await pods.acquire(stage, "laptop")
         await stage.shown("s", Kind.SEMAPHORE, inUse=4)
-        await eventually(lambda: len(controller.reclaim._unwatched) == 2, "the API was asked for both pods")
+        await eventually(lambda: len(controller.pods.reclaim._unwatched) == 2, "the API was asked for both pods")
         await pods.delete(stage, "connected")
         await pods.end(stage, "by-name")
         await stage.shown("s", Kind.SEMAPHORE, inUse=1)

@@ -5,7 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from konductor_core.controller import controller as wiring
+from konductor_core.controller import wiring
+from konductor_core.controller.controller import Controller
 from konductor_core.controller.datastore import store
 from konductor_core.controller.objects import restore
 from konductor_core.controller.settings import ControllerSettings
@@ -32,15 +33,15 @@ class Replica:
         self._world = world
         redis = Settings.load({"redis_url": "unix:///nonexistent/redis.sock", "namespace": world.store.system}, {})
         settings = ControllerSettings(redis=redis, instance="controller-0", host="127.0.0.1", port=0)
-        self.controller = wiring.Controller(settings, None)
+        self.controller = Controller(settings, None)
         self.controller.watch.heard.update(Kind)  # else it would poll the objects, and need no message
         self.controller.redis_check.outage = ""
         self._published = world.redis.pubsub()
         self._published.psubscribe(ALL_NUDGES)
 
     async def stand_by(self):
-        self._world.start(self.controller.attempt_cache)
-        self._world.start(self.controller.lease_guard)
+        self._world.start(self.controller.pods.attempt_cache)
+        self._world.start(self.controller.pods.lease_guard)
         self._world.start(SimpleNamespace(run=self.controller._work_without_redis))
         return self
 

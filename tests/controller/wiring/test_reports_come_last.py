@@ -140,7 +140,7 @@ async def test_a_refused_deletion_is_retried_with_backoff_until_it_works(world):
 
 async def test_start_timeout_does_not_wait_for_the_report_on_refused_workloads(world):
     replica = await leading(world, S, permits=1)
-    replica.controller.obstacles._workloads.check = AsyncMock(side_effect=REFUSALS[0])
+    replica.controller.pods.obstacles._workloads.check = AsyncMock(side_effect=REFUSALS[0])
     world.add_pod("p", NO_IMAGE, acquire_semaphore="s", start_timeout="10s")
     world.hold(S, "p")
     world.queue(S, "rival")

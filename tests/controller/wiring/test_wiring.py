@@ -360,4 +360,4 @@ async def test_unscheduled_pods_are_checked_only_when_their_own_run_may_have_ope
     for arrival, gated in (("a", 3), ("b", 1)):
         world.handle("barrier/b/v1").arrive(arrival)
         await replica.notice("barrier/b")
-        assert (replica.controller.scheduling_gates.waiting, flows.count("count_waiter")) == (gated, 0)
+        assert (replica.controller.pods.scheduling_gates.waiting, flows.count("count_waiter")) == (gated, 0)

@@ -51,8 +51,6 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
-    from prometheus_client import Histogram
-
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.pods.waiting.wait_for.tracker import WaitForTracker
@@ -141,7 +139,7 @@ class SchedulingGateController:
         api: KubernetesClient,
         store: RedisStore,
         recorder: EventRecorder,
-        waited: Histogram,
+        observe_wait: Callable[[float], None],
         *,
         nodes: UnreadyNodes,
         conditions: WaitForTracker,
@@ -150,7 +148,7 @@ class SchedulingGateController:
         self._api = api
         self._store = store
         self._recorder = recorder
-        self._wait_histogram = waited
+        self._observe_wait = observe_wait
         # With one queue, the checks that wait for a frozen Redis would use up the workers.
         self._queue = object_queue(self._check_with_redis, workers=8, spacing=0.02)
         self._queue_without_redis = object_queue(self._check_without_redis, workers=8, spacing=0.02)
@@ -473,7 +471,7 @@ class SchedulingGateController:
     def _record_wait(self, ref: ObjectRef, pod: _WaitingPod) -> None:
         """Record in the metric and in the log for how long a pod has waited."""
         waited_ms = wall_clock_ms() - pod.first_seen.created_ms
-        self._wait_histogram.observe(max(0, waited_ms) / SECOND)
+        self._observe_wait(max(0, waited_ms) / SECOND)
         steps = pod.scheduling_gate
         conditions = [str(condition) for condition in steps.conditions]
         objects = [target.id for target in (*steps.waits, *steps.acquires)]

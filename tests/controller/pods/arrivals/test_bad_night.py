@@ -105,9 +105,9 @@ async def test_pods_and_jobs_that_were_deleted_while_no_controller_ran_count(any
             monkeypatch.setattr("konductor_core.controller.pods.arrivals.attempt_cache.RETENTION_S", 0)
             await eventually(lambda: not tombstones(stage), "the tombstones are deleted")
             assert (
-                controller.attempt_cache.pods.items,
-                controller.attempt_cache.jobs,
-                controller.attempt_cache.places,
+                controller.pods.attempt_cache.pods.items,
+                controller.pods.attempt_cache.jobs,
+                controller.pods.attempt_cache.places,
             ) == ({}, {}, {})
 
 
@@ -228,7 +228,9 @@ async def test_an_arrival_under_a_uid_stands_for_its_work_also_for_an_orphan(any
             spec={"containers": [{"command": ["koncli", "barrier", "arrive", "b"]}]},
         )
         async with stage.controller() as controller:
-            await eventually(lambda: controller.arrivals._settled.get(pods.uid_of(stage, "p")), "the pod was looked at")
+            await eventually(
+                lambda: controller.pods.arrivals._settled.get(pods.uid_of(stage, "p")), "the pod was looked at"
+            )
             again = await stage.konductor.barrier("b").arrive("j/1")
             assert (again.counted, again.arrived) == (False, 1)
 
@@ -240,5 +242,5 @@ async def test_odd_commands_and_times_end_no_watch(any_server):
         await defined(stage, expected=1)
         await stage.api.add(JOBS, "j", "etl", metadata=ancient, spec={"template": template}, status=ended("Failed"))
         await pods.new(stage, "p", spec={"containers": [{"command": ["koncli", "exec", "--"] * 2_000}]})
-        await eventually(lambda: controller.attempt_cache.jobs and controller.cache.pods.items, "both are known")
+        await eventually(lambda: controller.pods.attempt_cache.jobs and controller.cache.pods.items, "both are known")
         await quiet(stage, controller)

@@ -64,12 +64,12 @@ class Night:
         return barrier, finished
 
     def is_quiet(self):
-        objects, attempt_cache = self.stage.api.objects.items(), self.controller.attempt_cache
+        objects, attempt_cache = self.stage.api.objects.items(), self.controller.pods.attempt_cache
         living = {each.raw["metadata"]["uid"] for key, each in objects if key[0] in (JOBS, PODS) and not each.deleted}
         known = {
             each.uid for each in (*attempt_cache.pods.items.values(), *attempt_cache.jobs.values()) if not each.gone
         }
-        return living == known and not self.controller.arrivals._unreported
+        return living == known and not self.controller.pods.arrivals._unreported
 
     async def is_exact(self):
         is_quiet = self.is_quiet()

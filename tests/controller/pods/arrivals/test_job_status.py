@@ -36,7 +36,7 @@ async def test_a_complete_job_whose_pods_nobody_has_seen_arrives_once(any_server
             await pods.delete(stage, name)
         for _ in range(2):
             async with stage.controller() as controller:
-                await eventually(lambda: any(controller.arrivals._by_status.values()), "its status is counted")
+                await eventually(lambda: any(controller.pods.arrivals._by_status.values()), "its status is counted")
                 assert (await stage.konductor.barrier("b").status()).arrived == size
 
 
@@ -47,7 +47,7 @@ async def test_a_job_that_is_deleted_in_mid_work_fails_its_barrier(any_server, m
         job = await Job(stage, "j", arrive_barrier="b").create()
         await stage.shown("b", missing=[{"id": "j", "name": "j"}])
         await eventually(
-            lambda: controller.attempt_cache.jobs, "the Job is known: no webhook leaves its tombstone here"
+            lambda: controller.pods.attempt_cache.jobs, "the Job is known: no webhook leaves its tombstone here"
         )
         await job.suspend()
         await workloads.remove_job(stage, "j")

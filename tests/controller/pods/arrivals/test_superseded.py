@@ -172,7 +172,7 @@ async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod
         await defined(stage, expected=1)
         job, attempt_cache = (
             await Job(stage, "v1", acquire_mutex="m", arrive_barrier="b").create(),
-            controller.attempt_cache,
+            controller.pods.attempt_cache,
         )
         name = job.running[0]
         uid = stage.api.get_object(PODS, "etl", name)["metadata"]["uid"]
@@ -201,7 +201,7 @@ async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod
 async def test_a_job_whose_failure_is_seen_before_its_pod_is_still_superseded(any_server, monkeypatch):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1, onFailure="Fail")
-        attempt_cache, late = controller.attempt_cache, []
+        attempt_cache, late = controller.pods.attempt_cache, []
         put = attempt_cache._put_pod
         monkeypatch.setattr(
             attempt_cache, "_put_pod", lambda pod: (late.append if pod.name.startswith("v1-") else put)(pod)
@@ -219,7 +219,7 @@ async def test_a_job_whose_failure_is_seen_before_its_pod_is_still_superseded(an
 async def test_a_job_that_is_stopped_during_a_report_is_not_judged_without_its_pod(any_server, monkeypatch):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1)
-        attempt_cache, epochs, late = controller.attempt_cache, controller.arrivals._epochs, []
+        attempt_cache, epochs, late = controller.pods.attempt_cache, controller.pods.arrivals._epochs, []
         put, start, has_begun, may_go_on = attempt_cache._put_pod, epochs.start, asyncio.Event(), asyncio.Event()
 
         async def slow_start(place, *arguments):

@@ -35,7 +35,7 @@ async def checked(stage, *living):
 @pytest.fixture(autouse=True)
 def _frequent_sweeps(monkeypatch):
     monkeypatch.setattr(
-        "konductor_core.controller.controller.LeaseReclaimer", partial(LeaseReclaimer, sweep_interval=0.5)
+        "konductor_core.controller.pods.parts.LeaseReclaimer", partial(LeaseReclaimer, sweep_interval=0.5)
     )
 
 

@@ -39,10 +39,10 @@ async def test_a_pod_that_is_deleted_for_its_loss_is_marked_so_that_it_does_not_
         uid = await holder(stage, "delete-pod")
         arriving = {"metadata": {"annotations": {"konductor.io/arrive-barrier": "b"}}}
         await stage.api._send("PATCH", "/api/v1/namespaces/etl/pods/p", arriving)
-        await eventually(lambda: uid in controller.attempt_cache.pods.items, "it is a participant")
+        await eventually(lambda: uid in controller.pods.attempt_cache.pods.items, "it is a participant")
         await stage.konductor.semaphore("s").force_release("p")
-        await eventually(lambda: controller.attempt_cache.pods.items[uid].gone, "it is deleted")
-        assert controller.attempt_cache.pods.items[uid].lost_lease
+        await eventually(lambda: controller.pods.attempt_cache.pods.items[uid].gone, "it is deleted")
+        assert controller.pods.attempt_cache.pods.items[uid].lost_lease
 
 
 @pytest.mark.parametrize("end", ["expiry", "force", "reset", "deletion"])

@@ -48,4 +48,4 @@ async def test_a_key_is_renewed_while_one_of_its_pods_runs_but_not_for_strangers
                 await eventually(lambda: admin.pttl(named) > 0, "the key is renewed")
             assert admin.pttl(other) == -1
         await pods.end(stage, "b")
-        await eventually(lambda: [key.key for key in controller.named_keys._pods] == ["v0"], "the renewals end")
+        await eventually(lambda: [key.key for key in controller.pods.named_keys._pods] == ["v0"], "the renewals end")

@@ -145,7 +145,7 @@ async def test_a_pod_waits_for_the_next_cycle_of_a_cyclic_barrier(any_server: Se
 
 
 def cycles_noted(controller: Any) -> bool:
-    return any(each.cycles for each in controller.scheduling_gates._waiting.values())
+    return any(each.cycles for each in controller.pods.scheduling_gates._waiting.values())
 
 
 async def test_a_failed_or_late_wait_is_reported_on_the_pod(any_server: Server) -> None:

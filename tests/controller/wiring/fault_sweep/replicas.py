@@ -11,7 +11,7 @@ from pathlib import PurePath
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from konductor_core.controller import controller, leader
+from konductor_core.controller import leader, wiring
 from konductor_core.controller.datastore import store
 from konductor_core.controller.observability.stalls import StallDetector
 from konductor_core.controller.pods.reporting.obstacles import refused_workloads
@@ -109,7 +109,7 @@ class Replicas:
         self._call = world.k.driver.call
         monkeypatch.setattr(type(world.k.driver), "call", lambda _, *arguments: self._call_redis(*arguments))
         # With the machine's clock, two plays of one story would make different calls.
-        monkeypatch.setattr(controller, "StallDetector", partial(StallDetector, clock=lambda: world.now))
+        monkeypatch.setattr(wiring, "StallDetector", partial(StallDetector, clock=lambda: world.now))
         monkeypatch.setattr(refused_workloads, "time", SimpleNamespace(monotonic=lambda: world.now))
         self._first = self._start()
         self._standby = self._start() if fault is Fault.TAKEOVER else None
@@ -275,8 +275,8 @@ class _Process:
         for key, body in world.api.objects.items():
             self.watch(key, body)
         self.tasks = [
-            asyncio.create_task(self._controller.attempt_cache.run()),
-            asyncio.create_task(self._controller.lease_guard.run()),
+            asyncio.create_task(self._controller.pods.attempt_cache.run()),
+            asyncio.create_task(self._controller.pods.lease_guard.run()),
             asyncio.create_task(self._controller._work_without_redis()),
         ]
         self._leading = None

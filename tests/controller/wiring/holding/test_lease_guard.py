@@ -181,7 +181,7 @@ async def test_a_guest_keeps_its_lock_also_after_the_sharing_has_ended(world):
 
 async def test_an_outage_of_redis_and_of_the_sidecar_frees_nothing(world):
     replica = await leading(world)
-    world.start(replica.controller.heartbeat)
+    world.start(replica.controller.pods.heartbeat)
     renew(world, start(world))
     await world.wait(2)
     world.store.is_down = True

@@ -265,8 +265,8 @@ async def test_a_release_that_was_read_before_the_pod_acquired_again_does_not_co
     (release,) = (event for event in world.handle(M).events() if event.type == "released")
     world.hold(M, "b")
     await replica.hear()
-    replica.controller.lost_leases.note_release(world.cache.pod(pod_key("b")), ref(M), release)
-    assert not replica.controller.lost_leases.has_ended("uid-b", ref(M))
+    replica.controller.pods.lost_leases.note_release(world.cache.pod(pod_key("b")), ref(M), release)
+    assert not replica.controller.pods.lost_leases.has_ended("uid-b", ref(M))
 
 
 async def test_the_release_of_an_earlier_pod_of_the_same_name_does_not_count(world):

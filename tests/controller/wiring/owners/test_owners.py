@@ -162,7 +162,7 @@ async def work_until_killed(cluster):
 @pytest.mark.parametrize("take_lock", OWNERS)
 async def test_a_lock_lasts_as_long_as_its_pod(world, monkeypatch, tmp_path, *, take_lock, lock, event):
     replica = await Replica(world).lead()
-    world.start(replica.controller.heartbeat)
+    world.start(replica.controller.pods.heartbeat)
     pod = Pod(world, monkeypatch, tmp_path, lock)
     cluster = Cluster(world, replica, pod)
     await replica.apply(M, **cluster.spec)

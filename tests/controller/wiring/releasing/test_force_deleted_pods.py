@@ -154,6 +154,6 @@ async def test_the_pod_no_longer_counts_as_running_without_its_lease(world, forc
     await replica.hear()
     world.handle(M).force_release("a")
     await replica.hear()
-    assert replica.controller.lost_leases.still_running() == {"etl": 1}
+    assert replica.controller.pods.lost_leases.still_running() == {"etl": 1}
     force_delete("a")
-    assert not replica.controller.lost_leases.still_running()
+    assert not replica.controller.pods.lost_leases.still_running()

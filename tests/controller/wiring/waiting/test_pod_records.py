@@ -152,7 +152,7 @@ async def test_a_deleted_job_counts_only_once_it_is_known_that_its_pod_was_not_s
     )
     world.remove_pod("migrate-1")
     await world.wait(2 * attempt_cache.STANDBY_RETENTION_S)
-    assert replica.controller.attempt_cache.pods.items == {}
+    assert replica.controller.pods.attempt_cache.pods.items == {}
     await database(world, is_ready=True)
     assert is_gated(world) == is_stopped
 

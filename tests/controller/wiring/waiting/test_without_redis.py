@@ -119,7 +119,7 @@ async def test_two_replicas_write_each_event_once_and_the_standby_leaves_a_quick
 
 async def test_a_replica_whose_claim_is_refused_removes_no_gate(world):
     controller = Replica(world).controller
-    world.start(controller.attempt_cache)
+    world.start(controller.pods.attempt_cache)
     world.start(SimpleNamespace(run=lambda: controller.ownership.unless_refused(controller._work_without_redis)))
     await job(world, "Complete")
     assert await starts(world, "unknown")

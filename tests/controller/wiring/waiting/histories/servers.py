@@ -68,7 +68,7 @@ async def run_replica(world, etcd, lags, *, leads):
     async with asyncio.TaskGroup() as tasks:
         own = SimpleNamespace(store=world.store, redis=Mock(), start=lambda part: tasks.create_task(part.run()))
         replica = Replica(own)
-        replica.controller.scheduling_gates._leads = leads
+        replica.controller.pods.scheduling_gates._leads = leads
         own.start(pods)
         await pods.synced.wait()
         await replica.stand_by()
