@@ -5,7 +5,7 @@ import pytest
 from benchmarks.sizes.__main__ import costs_of
 from benchmarks.sizes.shapes import SHAPES
 
-pytestmark = [pytest.mark.extended, pytest.mark.server]
+pytestmark = [pytest.mark.extended, pytest.mark.weekly, pytest.mark.server]
 
 
 @pytest.mark.parametrize("name", SHAPES)

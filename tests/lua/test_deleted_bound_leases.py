@@ -204,7 +204,7 @@ def commands_run(bench):
     return sum(stats["calls"] for stats in bench.client.info("commandstats").values())
 
 
-@pytest.mark.parametrize("count", [250, pytest.param(10_000, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("count", [250, pytest.param(10_000, marks=[pytest.mark.extended, pytest.mark.weekly])])
 def test_the_successor_of_many_busy_keys_keeps_them_all_in_calls_of_bounded_length(real, count):
     create(real, "x/", "cr/1")
     for number in range(count):

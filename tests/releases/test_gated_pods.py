@@ -10,6 +10,7 @@ from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import JOBS, PODS, WAIT_RECORDS
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
+from tests.releases.choosing import controller_marks
 from tools.releases import EIGHTH, SEVENTH, SIXTH, previous, since
 
 pytestmark = pytest.mark.extended
@@ -18,8 +19,8 @@ BARE = {"konductor.io/acquire-mutex": "m", "konductor.io/sidecar": "false"}
 
 
 def upgrades_and_rollback(first_release):
-    changes = [*((release, "upgrade") for release in since(first_release)), (previous(), "rollback")]
-    return pytest.mark.parametrize("release, versions", changes, indirect=True)
+    upgrades = [pytest.param(release, "upgrade", marks=controller_marks(release)) for release in since(first_release)]
+    return pytest.mark.parametrize("release, versions", [*upgrades, (previous(), "rollback")], indirect=True)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from tests.controller.installation.clusters import refusal
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.namespaces import connected, secret
-from tests.releases.choosing import stored_by
+from tests.releases.choosing import stored_by_controller_of
 from tools.releases import FIFTH, releases, since
 
 pytestmark = pytest.mark.extended
@@ -18,7 +18,7 @@ def is_marked(server):
         return any("konductor-etl " in rule and "made-by" in rule for rule in admin.acl_list())
 
 
-@stored_by(releases())
+@stored_by_controller_of(releases())
 async def test_only_the_cluster_of_the_release_claims_its_redis(release, past, fresh_server, tmp_path, monkeypatch):
     server = fresh_server()
     has_claimed = release in since(FIFTH)

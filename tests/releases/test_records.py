@@ -14,7 +14,7 @@ from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.releases.choosing import stored_by
+from tests.releases.choosing import stored_by, stored_by_controller_of
 from tests.releases.comparing import lost
 from tests.releases.programs import RUN, k, koncli, new_pod, old
 from tests.support.servers import until
@@ -93,7 +93,7 @@ def test_the_previous_client_reads_a_changed_gate(old, k):
     assert status_in(old, "gate")["phase"] == "Waiting"
 
 
-@stored_by(since(SIXTH))
+@stored_by_controller_of(since(SIXTH))
 async def test_what_the_controller_of_the_release_has_noted_of_a_pod_is_read(past, any_server, tmp_path, monkeypatch):
     def stored():
         with any_server.client() as admin:

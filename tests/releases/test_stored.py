@@ -15,7 +15,7 @@ from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.jobs import Job
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.releases.choosing import stored_by
+from tests.releases.choosing import stored_by, stored_by_controller_of
 from tests.releases.comparing import lost
 from tests.support.servers import until
 from tools.releases import releases
@@ -136,7 +136,7 @@ async def use(k):
     return [await acquire(ttl="1h") for acquire in acquires]
 
 
-@stored_by(releases())
+@stored_by_controller_of(releases())
 async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past, any_server, tmp_path, monkeypatch):
     async with Stage(any_server.url) as stage:
         monkeypatch.setenv("PYTHONPATH", past)
@@ -164,7 +164,7 @@ async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past,
             assert not (await stage.konductor.barrier("x").arrive("a")).counted
 
 
-@stored_by(releases())
+@stored_by_controller_of(releases())
 @pytest.mark.parametrize(
     "kind, spec",
     [(Kind.BARRIER, {"expected": 9}), (Kind.BARRIER, {"expected": 9, "cyclic": True}), (Kind.WAITGROUP, {})],

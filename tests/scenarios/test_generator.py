@@ -13,7 +13,7 @@ from tests.e2e.scenarios.scenario import all_pairs, at_random, conflict
 from tests.e2e.scenarios.table import TABLE
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.weekly)])
 @pytest.mark.extended
 def test_every_two_values_that_go_together_meet(seed):
     values = [(dimension, name) for dimension in TABLE for name in TABLE[dimension]]

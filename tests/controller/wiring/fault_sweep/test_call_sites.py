@@ -15,7 +15,7 @@ from tests.controller.wiring.fault_sweep.replicas import Fault
 
 SEED = 1
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("_no_pod"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.extended, pytest.mark.weekly, pytest.mark.usefixtures("_no_pod"), pytest.mark.timeout(600)]
 
 
 def trials_at(site, calls_by_variant, usual):
