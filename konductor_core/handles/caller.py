@@ -146,7 +146,7 @@ class Caller(NamedTuple):
             return check_holder(arrival, "arrival id")
         default_id = self.holder or self.base
         if self._has_only_host_name:
-            default_id = f"{self.base}/{callers.thread_or_task()}"
+            default_id = f"{self.base}/{callers.this()}/{callers.thread_or_task()}"
         return process.arrival_id(os.environ, default_id)  # KONDUCTOR_ARRIVAL_ID takes precedence
 
     def is_anonymous(self, arrival: str | None) -> bool:
@@ -195,10 +195,20 @@ class Caller(NamedTuple):
         if holder and not name:
             # The pod's own arrival ID may be a UID, so show the name of its Job or pod instead.
             name = process.arrival_name(os.environ, holder) or holder
-        shown_name = name or self.holder or self.task or self.base
-        name_in_namespace = holder_in(namespace, self.home, shown_name)
         owner = self.owner if self.holder else self._owner_with_process()
+        default_name = self._program(owner) if self.shared else self.task or self.base
+        shown_name = name or self.holder or default_name
+        name_in_namespace = holder_in(namespace, self.home, shown_name)
         return flows.latches.waiter_name(name_in_namespace, owner.place)
+
+    def _program(self, owner: Owner) -> str:
+        """Return the name with which generated holders begin: that of the task, the process or the pod.
+
+        Events record only the holder, so a host's name would merge the histories of all programs on that host. Within
+        `koncli exec`, the exec stands for its command.
+        """
+        exec_holder = owner.within if self.shared else ""
+        return self.task or owner.process or exec_holder or self.base
 
     def _owner_with_process(self) -> Owner:
         """Return the `owner`, and outside pods this process in it.
@@ -245,7 +255,8 @@ class Caller(NamedTuple):
         # Without a named holder, each request gets a name of its own, or two threads would share one lease.
         named_holder = self.holder if holder is None else check_holder(holder)
         request_id = process.new_request_id()
-        name = named_holder or f"{self.task or self.base}/{request_id[:10]}"
+        owner = self.owner if named_holder else self._owner_with_process()
+        name = named_holder or f"{self._program(owner)}/{request_id[:10]}"
         name_in_namespace = holder_in(objects[0].namespace, self.home, name)
 
         ttl_ms = None if ttl is None else self.ttl_ms(ttl, force=force)
@@ -265,7 +276,7 @@ class Caller(NamedTuple):
             objects,
             permits,
             name_in_namespace,
-            self.owner if named_holder else self._owner_with_process(),
+            owner,
             ttl_ms,
             may_be_endless,
             check_priority(priority),
