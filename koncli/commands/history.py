@@ -68,7 +68,8 @@ def _text(app: App, lease_history: LeaseHistory) -> str:
     for lease in lease_history.leases:
         row = cells(lease_history, lease)
         if app.out.wide:
-            row |= {"TOKEN": str(lease.token or ""), "PODS": ",".join(lease_history.work_of(lease).pods)}
+            pods = ",".join(lease_history.work_of(lease).pods)
+            row |= {"HOLDER": lease.holder, "TOKEN": str(lease.token or ""), "PODS": pods}
         rows.append(row)
     table = f"no leases of {lease_history.ref.id} since {date_time(lease_history.start_ms)} UTC"
     if rows:

@@ -31,7 +31,7 @@ def cells(history: LeaseHistory, lease: PastLease) -> dict[str, str]:
     work = history.work_of(lease)  # the holder's pods, Jobs and run (one execution of a pipeline)
     return {
         "GRANTED (UTC)": "?" if lease.granted_ms is None else date_time(lease.granted_ms),
-        "HOLDER": lease.holder,
+        "HOLDER": lease.shown,
         "JOB": ",".join(work.jobs),
         "RUN": work.run,
         "KEY": lease.key,

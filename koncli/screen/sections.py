@@ -20,6 +20,7 @@ from konductor_core.flows.reading.key_lists import unlisted_count
 from konductor_core.flows.reading.namespace_snapshots import KEYS_READ
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
+from konductor_core.values.programs import program_of
 
 if TYPE_CHECKING:
     from koncli.output.events import ObjectEvent
@@ -120,6 +121,8 @@ def _objects(frame: Frame, now: float) -> Section:
         columns_shown = (column for column in view_of(seen.status.kind).columns if not column.wide)
         cells = {column.header: column.text(seen.status) for column in columns_shown}
         phase = cells.pop("PHASE", "")
+        if "HOLDER" in cells and isinstance(seen.status, PermitStatus) and (first := seen.status.first):
+            cells["HOLDER"] = program_of(first.holder, {first.pod}, first.process)
         counts = ", ".join(f"{header.lower()} {text}" for header, text in cells.items() if text != "0")
         if isinstance(seen.status, PermitStatus) and seen.status.namespaces:
             counts = "; ".join(filter(None, (counts, by_namespace(seen.status, NAMESPACES_SHOWN))))
@@ -159,7 +162,8 @@ def _holders(frame: Frame, now: float) -> Section:
             amount = holder.mode or ",".join(holder.slots) or str(holder.permits)
             held = _duration_text(at_ms - holder.since_ms)
             expiry = _expiry(holder, at_ms)
-            rows.append((Span(holder.holder), Span(seen.status.ref.id), Span(amount), Span(held), expiry))
+            name = program_of(holder.holder, {holder.pod}, holder.process)
+            rows.append((Span(name), Span(seen.status.ref.id), Span(amount), Span(held), expiry))
     return Section(columns, rows, total)
 
 
@@ -191,7 +195,8 @@ def _waiters(frame: Frame, now: float) -> Section:
                 place_in_queue = [str(waiter.position), waiter.mode or str(waiter.permits), str(waiter.priority)]
             else:  # it waits until a barrier or the like opens, so it stands in no queue
                 place_in_queue = ["-", "-", "-"]
-            cells = [waiter.holder, seen.status.ref.id, *place_in_queue, _duration_text(at_ms - waiter.since_ms)]
+            name = program_of(waiter.holder, {waiter.pod}, waiter.process)
+            cells = [name, seen.status.ref.id, *place_in_queue, _duration_text(at_ms - waiter.since_ms)]
             rows.append(tuple(Span(cell) for cell in cells))
     return Section(columns, rows, sum(_waiter_count(seen.status) for seen in frame.objects))
 
@@ -210,12 +215,13 @@ def _events(frame: Frame) -> Section:
         Column("DETAIL", drop=2, flexible=True),
     )
     superseded = _superseded(frame)
+    pods = {entry.event.pod for entry in frame.events if entry.event.pod}
     rows = [
         (
             Span(_time_of_day(entry.event.at_ms), DIM),
             _event_type("superseded" if (entry.ref, entry.event.id) in superseded else entry.event.type),
             Span(entry.ref.id),
-            Span(entry.event.who),
+            Span(program_of(entry.event.who, pods)),
             Span(_detail(entry), DIM),
         )
         for entry in frame.events

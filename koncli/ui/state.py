@@ -83,7 +83,7 @@ class State:
     def names(self) -> frozenset[str]:
         """All names that have a page: objects, holders, pods, members, and arrivals, also missing ones."""
         past_names = self.past.names() if self.histories else ()
-        participants = (part.who.shown for part in self.graph.parts())
+        participants = (self.graph.shown(part.who.shown) for part in self.graph.parts())
         actors_in_hosts = (request.actor for request in self.host_requests)
         return frozenset({*self.objects, *self.graph.names(), *past_names, *participants, *actors_in_hosts})
 

@@ -18,6 +18,7 @@ ACTIVITIES_SHOWN: Final = 100
 def view(state: State, name: str) -> dict[str, Any]:
     """Return the content of holder.html. Raises `NotFound` for a name under which nothing is known."""
     graph = state.graph
+    name = graph.shown(name)
     activities = state.past.of(name)
     holders = sorted(graph.names().get(name, {name}))
     # By identity, so that a lease or wait that is found under several of these names is listed once.

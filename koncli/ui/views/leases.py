@@ -149,5 +149,5 @@ def _bar(history: LeaseHistory, lease: PastLease, scale: Scale) -> Bar:
     if not style and history.result_of(lease).is_bad:
         style = "failed"
     has_room_for_label = width > WIDTH / 25
-    label = (row["JOB"] or lease.holder) if has_room_for_label else ""
+    label = (row["JOB"] or lease.shown) if has_room_for_label else ""
     return Bar(round(100 * left / WIDTH, 2), round(100 * width / WIDTH, 2), style, label, text)

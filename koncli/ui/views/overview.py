@@ -85,7 +85,8 @@ def _matching_statuses(state: State, text: str, label: str, kind: str, waiting: 
 def _mentions(status: Status, text: str) -> bool:
     """Return whether a text in lower case is in the name of an object, of one of its holders, or of a waiter."""
     users = (*getattr(status, "holders", ()), *getattr(status, "waiters", ()))
-    return any(text in name.lower() for name in (status.ref.id, *(user.holder for user in users)))
+    names = [name for user in users for name in (user.holder, user.process)]
+    return any(text in name.lower() for name in (status.ref.id, *names))
 
 
 def _row(state: State, status: Status) -> Row:

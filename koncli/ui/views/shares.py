@@ -13,6 +13,7 @@ from konductor_core.models import (
     SemaphoreStatus,
     WaitGroupStatus,
 )
+from konductor_core.values.programs import program_of
 
 if TYPE_CHECKING:
     from koncli.ui.state import State
@@ -63,13 +64,15 @@ def share_of(status: Status) -> Share:
         case OnceStatus():
             is_done = status.phase == "Done"
             without_executor = f"{counted(status.failures, 'run')} failed" if status.failures else "not run yet"
-            text = f"by {status.executor}" if status.executor else without_executor
-            return Share(int(is_done), 1, text, opens=True, holder=status.executor)
+            executor = program_of(status.executor)
+            text = f"by {executor}" if executor else without_executor
+            return Share(int(is_done), 1, text, opens=True, holder=executor)
         case RWMutexStatus() if status.readers:
             noun = "reader" if status.readers == 1 else "readers"
             return Share(1, 1, f"{status.readers} {noun}")
     # What remains is a lock with at most one holder.
     first_lease = cast("PermitStatus", status).first
-    return (
-        Share(1, 1, f"held by {first_lease.holder}", holder=first_lease.holder) if first_lease else Share(0, 1, "free")
-    )
+    if not first_lease:
+        return Share(0, 1, "free")
+    holder = program_of(first_lease.holder, {first_lease.pod}, first_lease.process)
+    return Share(1, 1, f"held by {holder}", holder=holder)

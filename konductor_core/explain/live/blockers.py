@@ -48,7 +48,7 @@ from konductor_core.explain.live.statuses import (
     outstanding,
     unmet,
 )
-from konductor_core.explain.live.waits import Held, Wait
+from konductor_core.explain.live.waits import Held, Wait, waiting_program
 from konductor_core.flows.reading.obstacles import Denial, Obstacle
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.gate import WORKLOADS
@@ -247,7 +247,7 @@ class Blockers:
         steps = []
         for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):  # each is blocked by the next
             held = self.graphs[wait.ref.namespace].held.get(wait.ref)
-            name = blocker.actor if blocker.process else blocker.root
+            name = waiting_program(blocker)
             steps.append(Step(wait, name, "holds" if held else "missing", wait.ref, held[0] if held else None))
         return self._deadlock_root(Deadlock(tuple(steps), certain=False, inside=True))
 

@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.models.semaphore import SemaphoreStatus
+from konductor_core.values.programs import program_of
 
 if TYPE_CHECKING:
     from konductor_core.models import LockSpec, PermitStatus, SemaphoreSpec, Status, Waiter
@@ -42,7 +43,7 @@ class Cap:
         self.used: Counter[str] = Counter()
         """The permits in use, by namespace."""
         for lease in status.holders:
-            self.holders[lease.namespace].append(lease.holder)
+            self.holders[lease.namespace].append(program_of(lease.holder, {lease.pod}, lease.process))
             self.used[lease.namespace] += lease.permits
         for row in status.namespaces:  # both `holders` and `namespaces` may be incomplete
             self.used["" if row.namespace == status.namespace else row.namespace] = row.in_use

@@ -475,12 +475,12 @@ def _describe_crashes(graph: WaitGraph, pods: list[CrashingPod]) -> str:
 def _describe_holders(graph: WaitGraph, lock: Closed, leases: list[Any]) -> str:
     """Return the sentence for a lock whose holders simply have not finished: `load has held mutex/db for 5m`."""
     ref = lock.ref
-    names = sorted(held.holder for held in leases if isinstance(held, Held))
+    names = sorted({held.shown for held in leases if isinstance(held, Held)})
     age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in leases)))
     cap = "" if lock.at_cap is None else f", so namespace {lock.at_cap or ref.namespace} is at its cap"
     predicate = f"have held {ref.id} for up to" if len(names) > 1 else f"has held {ref.id} for"
     text = f"{sentences.named(names)} {predicate} {age}{cap}"
-    if unready := sorted(held.holder for held in leases if graph.awaits_readiness(held)):
+    if unready := sorted({held.shown for held in leases if graph.awaits_readiness(held)}):
         subject = "" if unready == names and not cap else f"{sentences.named(unready)} "
         verb = "are" if len(unready) > 1 else "is"
         text += f", and {subject}{verb} not ready yet"

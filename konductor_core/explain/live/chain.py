@@ -111,7 +111,7 @@ class Chain:
         if not self.obstacles(pods, 0) and not self._graph.waits_of(name):
             self._add(0, "note", f"{name} waits for nothing", holder=name)
         for held in self._graph.held_by(name):
-            if (name, held.ref) not in self._followed:
+            if (held.holder, held.ref) not in self._followed:
                 self._walk(self._lease(held, 1))
 
     def obstacles(self, names: Iterable[str], depth: int) -> bool:
@@ -151,7 +151,7 @@ class Chain:
         """
         parts = self._graph.together(wait)
         if len(parts) > 1:
-            text = f"{wait.holder} asks for {len(parts)} objects at once, all or none: {_object_names(parts)}"
+            text = f"{wait.shown} asks for {len(parts)} objects at once, all or none: {_object_names(parts)}"
             self._add(depth, "note", text, holder=wait.holder, since_ms=wait.since_ms)
             depth += 1
         for part in parts:
@@ -264,10 +264,10 @@ class Chain:
             self.shared.append(status)
             self._add(depth, "note", f"in use by namespace: {sentences.by_namespace(status)}", object=ref.id)
         # Holders that wait themselves come first: they are the reason. The others are in order of expiry.
-        leases = sorted(leases, key=lambda held: not self._graph.waits_of(held.holder))
+        leases = sorted(leases, key=lambda held: not self._graph.waits_of(held.shown))
         for held in leases[:HOLDERS_SHOWN]:
             yield self._lease(held, depth)
-            yield self._follow(held.actor if held.lease.process else held.holder, depth + 1)
+            yield self._follow(held.actor if held.lease.process else held.shown, depth + 1)
         if total > HOLDERS_SHOWN:
             more = total - HOLDERS_SHOWN
             self._add(depth, "note", f"{more} more {'holds' if more == 1 else 'hold'} {ref.id}", object=ref.id)

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Final, Literal
 from konductor_core.explain.live.caps import lets_pass
 from konductor_core.explain.live.participants import Absent
 from konductor_core.explain.live.statuses import fits, unmet
-from konductor_core.explain.live.waits import Wait
+from konductor_core.explain.live.waits import Wait, waiting_program
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
@@ -98,8 +98,8 @@ class Deadlock:
     """True if the actor asked about is part of the cycle, and comes first; else it waits behind the cycle."""
 
     def waiter(self, step: Step) -> str:
-        """Return the name of a step's waiter. A process stands for its request, whose own name no other step has."""
-        return step.wait.actor if step.wait.process and not self.certain else step.wait.root
+        """Return the name of a step's waiter. A program stands for its request, whose own name no other step has."""
+        return step.wait.root if self.certain else waiting_program(step.wait)
 
 
 def find_deadlock(graph: WaitGraph, asked: Iterable[Wait]) -> Deadlock | None:

@@ -10,9 +10,12 @@ index or pod that a barrier or wait group counts. A pod's *origin* is what the c
 its Job. *Superseded* work was skipped or cancelled because of a mutex's `onConflict`. A *key* is one of the independent
 copies of a keyed object, and a *cap* is a semaphore's `maxPerNamespace`.
 
-A wait or lease has three names. Its `holder` is the name under which it was asked for. Its `root` is the holder of the
-`koncli exec` inside which it runs, or else the holder. Its `actor` is its pod, if that is known, or else the root. An
-*obstacle* keeps a pod from being created or started. A *shortage* is the lack of a node or quota for a hold's next pod.
+A wait or lease has four names. Its `holder` is the name under which it was asked for. It is `shown` under its pod or
+process if the library has generated that holder. Its `root` is the holder of the `koncli exec` inside which it runs, or
+else the holder. Its `actor` is its pod or process, if that is known, or else the root.
+
+An *obstacle* keeps a pod from being created or started. A *shortage* is the lack of a node or quota for a hold's next
+pod.
 """
 
 from collections import defaultdict
@@ -51,6 +54,7 @@ from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin, Origins
+from konductor_core.values.programs import host_of, program_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -213,8 +217,8 @@ class WaitGraph:
         return Origins(known | snapshot.origins)
 
     def _names_of(self, ref: ObjectRef, who: Named) -> set[str]:
-        """Return the names of a participant, and that of its Job."""
-        names = counted_as(ref, [who]) | {self.origins.of(who.shown).name}
+        """Return the names of a participant, and that of its Job or process."""
+        names = counted_as(ref, [who]) | {self.origins.of(who.shown).name, program_of(who.shown)}
         return (names | {who.job, who.pod}) - {""} if isinstance(who, Failure) else names
 
     def _holders_by_member(self) -> dict[str, str]:
@@ -309,12 +313,12 @@ class WaitGraph:
 
     def _index(self) -> None:
         for wait in self.waits():
-            for name in {wait.holder, wait.actor if wait.process else wait.root}:
+            for name in {wait.holder, wait.shown, wait.actor if wait.process else wait.root}:
                 self._by_name[name].append(wait)
             self._by_request[wait.request].append(wait)
             self._by_pod[wait.actor].append(wait)
         for held in self.leases():
-            for name in {held.holder, held.root}:
+            for name in {held.holder, held.shown, held.root}:
                 self._held_by[name].append(held)
 
     def _add_status(self, ref: ObjectRef, status: Status) -> None:
@@ -500,18 +504,28 @@ class WaitGraph:
         return [held for held in self.held[ref] if held.lease.namespace == namespace]
 
     def names(self) -> dict[str, set[str]]:
-        """Map each name that can be explained to its holders: a holder with or without suffix, a pod, or a Job."""
+        """Map each name that can be explained to its holders as they are `shown`.
+
+        The names are those of holders with or without suffix, processes and their hosts, pods, and Jobs.
+        """
         holders_by_name: dict[str, set[str]] = defaultdict(set)
         entries: list[Wait | Held] = [*self.waits(), *self.leases()]
         for entry in entries:
             own_names = {entry.holder, entry.root, entry.actor, without_suffix(entry.holder), *sharing_pods(entry)}
+            own_names.update((entry.shown, host_of(entry.shown)))
             for pod in (entry.actor, *sharing_pods(entry)):
                 if self.origins.of(pod).kind != "Pod":
                     own_names.update(self.origins.names(pod))
                 own_names.update(self.origins.owners(pod))
             for name in own_names - {""}:
-                holders_by_name[name].add(entry.holder)
+                holders_by_name[name].add(entry.shown)
         return holders_by_name
+
+    def shown(self, holder: str) -> str:
+        """Return the name under which a present or past holder is shown: see `program_of`."""
+        entries: list[Wait | Held] = [*self.held_by(holder)[:1], *self.waits_of(holder)[:1]]
+        own_names = (entry.shown for entry in entries if entry.holder == holder)
+        return next(own_names, program_of(holder, self.origins.pods))
 
     def guests_called(self, name: str) -> set[str]:
         """Return the holders of guests for a name such as `team-a/load`, or `load` for those of all namespaces."""

@@ -123,7 +123,7 @@ def _lines_for_guest(host: WaitGraph, guest: str) -> Iterator[Stuck]:
     waiting: dict[str, list[str]] = {held.ref.id: [] for held in host.leases() if held.lease.namespace == guest}
     for wait in host.waits():
         if wait.namespace == guest:
-            waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.holder)
+            waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.shown)
     for line in _lines(host):
         pods = waiting.get(line.object)  # an empty list if the guest only holds the object
         if pods is not None or guest in line.guests:
@@ -186,9 +186,9 @@ def _line_of_object(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     reason = standing(graph, ref)
     if isinstance(status, PermitStatus) and status.holders_total:
         leases = graph.held[ref]
-        holders = named([held.holder for held in leases], status.holders_total)
+        holders = named([held.shown for held in leases], status.holders_total)
         reason += f"; held by {holders}" if is_paused(status) else f", by {holders}"
-        never_expiring = [held.holder for held in leases if held.is_of_unknown_pod and not held.lease.expires_ms]
+        never_expiring = [held.shown for held in leases if held.is_of_unknown_pod and not held.lease.expires_ms]
         if never_expiring:
             reason += f"; no TTL and no known pod of this cluster: {named(never_expiring)}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()

@@ -28,7 +28,7 @@ from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
-from konductor_core.values.process import describe_process
+from konductor_core.values.programs import program_of
 from konductor_core.values.selectors import is_selector, selector_in
 
 if TYPE_CHECKING:
@@ -138,7 +138,7 @@ def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
     age = about(max(0, graph.now_ms - wait.since_ms))
     why = f": {reason(graph, wait)}" if with_reason else ""
     others = len(wait.place.followers) if wait.place else 0
-    who = f"{wait.holder} ({others + 1} members)" if others else wait.holder
+    who = f"{wait.shown} ({others + 1} members)" if others else wait.shown
     return f"{who} has waited for {wait.ref.id} for {age}{why}"
 
 
@@ -233,7 +233,7 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
         return ""
     wants = amount(wait.ref.kind, place.permits, place.mode)
     age = about(max(0, graph.now_ms - wait.since_ms))
-    text = f"{wait.holder} is ahead in the queue, waiting for {age}" + (f", and wants {wants}" if wants else "")
+    text = f"{wait.shown} is ahead in the queue, waiting for {age}" + (f", and wants {wants}" if wants else "")
     if place.priority:
         text += f", with priority {place.priority}"
     no_request = "no request of its namespace" if graph.is_passed(wait) else "no request"
@@ -254,11 +254,9 @@ def holding(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
     share = amount(held.ref.kind, lease.permits, lease.mode, lease.slots)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
-    # The holder `load-x7k9q/3f2a` already shows its pod, `held.actor`. For a holder such as `nightly`, add the pod.
+    # Most holders begin with their pod, `held.actor`. For a holder such as `nightly`, add the pod.
     needs_pod_name = lease.pod and not held.holder.startswith(held.actor)
     where = f" (pod {lease.pod}{of_guest(lease)})" if needs_pod_name else ""
-    if lease.process:
-        where = f" ({describe_process(lease.process)})"
     if held.pods:
         noun = "pods" if len(held.pods) > 1 else "pod"
         where = f" ({noun} {named(held.pods)})"
@@ -266,14 +264,14 @@ def holding(graph: WaitGraph, held: Held) -> str:
     # A `pending` lease was granted, and its waiter has not confirmed it yet. `uid` and `node` are those of the pod.
     is_pod_unscheduled = lease.uid and not lease.node
     if lease.pending and is_pod_unscheduled:
-        return f"{held.holder}{where} was granted {what} {age} ago, and its pod has not started yet"
+        return f"{held.shown}{where} was granted {what} {age} ago, and its pod has not started yet"
     if lease.pending:
         left = about(max(0, (lease.expires_ms or 0) - graph.now_ms))
-        return f"{held.holder}{where} was granted {what}, and must confirm it within {left}"
+        return f"{held.shown}{where} was granted {what}, and must confirm it within {left}"
     verb = "run" if held.ref.kind == Kind.ONCE else "held"
     if lease.due_ms and not lease.overdue_ms:  # it has a maxHold, and was not asked to stop yet
         age += f" (maxHold leaves it {about(max(0, lease.due_ms - graph.now_ms))})"
-    return f"{held.holder}{where} has {verb} {what} for {age}; {_end_of_lease(graph, held)}"
+    return f"{held.shown}{where} has {verb} {what} for {age}; {_end_of_lease(graph, held)}"
 
 
 def _end_of_lease(graph: WaitGraph, held: Held) -> str:
@@ -297,7 +295,7 @@ def vanished(graph: WaitGraph, gone: Vanished) -> str:
     """Describe a holder whose pod is gone: `load has mutex/db, but its pod vanished 5s ago: the lease ends …`."""
     held = gone.held
     ago = about(max(0, graph.now_ms - gone.gone_ms))
-    return f"{held.holder} has {held.ref.id}, but its pod vanished {ago} ago: {_free_again(graph, gone)}"
+    return f"{held.shown} has {held.ref.id}, but its pod vanished {ago} ago: {_free_again(graph, gone)}"
 
 
 def _free_again(graph: WaitGraph, gone: Vanished) -> str:
@@ -535,7 +533,9 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
         case GateStatus(total=0):
             return "has no conditions, so it can only be opened manually"
         case OnceStatus():
-            return {"Done": f"is done, by {status.executor}", "Pending": "is not running"}.get(status.phase, "")
+            return {"Done": f"is done, by {program_of(status.executor)}", "Pending": "is not running"}.get(
+                status.phase, ""
+            )
         case PermitStatus() if status.pause:
             return f"is {status.pause.describe(graph.now_ms)}"
         case SemaphoreStatus():
@@ -582,7 +582,7 @@ def _progress(status: Status | None, *, with_deadline: bool) -> str:
         case WaitGroupStatus():
             return _waitgroup(status)
         case OnceStatus():
-            return f"{status.executor} runs it"
+            return f"{program_of(status.executor)} runs it"
         case SemaphoreStatus():
             in_use = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
             if status.paused_slots:
@@ -597,7 +597,8 @@ def _failure_clauses(status: Status | None) -> str:
     The first participant is left out if the reason of the object's own failure already names it (`blames`).
     """
     if isinstance(status, OnceStatus) and status.failures and status.phase != "Done":
-        return f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
+        runner = program_of(status.failed_by or "")
+        return f"; {counted(status.failures, 'run')} failed, the last by {runner}: {status.reason}"
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
         return ""
     first, *others = sorted(status.failures, key=lambda failure: not failure.needs_action)
@@ -655,26 +656,27 @@ def _deadlock_step(waiter: str, step: Step) -> str:
     if the first is a gate, and the second is in its conditions:
     `a waits for gate/g, which needs mutex/y, which b holds`.
     """
-    head = f"{waiter} waits for {step.wait.ref.id}"
+    head = f"{program_of(waiter)} waits for {step.wait.ref.id}"
+    blocker = program_of(step.blocker)
     if step.shortage:
         why = without_room(step.shortage)
-        return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
+        return f"{head}, which {blocker} holds, and takes up the room that this hold needs ({why})"
     # A quota keeps the blocker from creating pods. If the object at which the wait is blocked is a workload, the
     # sentence ends here. If it is one of Konductor's, which the blocker would open, `endings` has the sentence.
     is_konductor_object = step.ref.kind in set(Kind)
     if step.how == "quota" and not is_konductor_object:
-        return f"{head}, and the waiting pods fill the quota that {step.blocker} needs for its pods ({step.detail})"
+        return f"{head}, and the waiting pods fill the quota that {blocker} needs for its pods ({step.detail})"
     if step.ref.kind in WITH_PODS:  # a workload or a Service, of which the blocker is a pod
-        return f"{head}, which needs {step.blocker} to start"
+        return f"{head}, which needs {blocker} to start"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"
     cap = f" (namespace {step.wait.namespace or step.ref.namespace} is at its cap)" if step.at_cap else ""
     verb = "runs" if step.ref.kind == Kind.ONCE else "holds"
     endings = {
-        "holds": f", which {step.blocker} {verb}{cap}",
-        "ahead": f" behind {step.blocker}",
-        "missing": f", where {step.blocker} has not arrived",
-        "member": f", of which {step.blocker} is a member",
-        "quota": f", and the waiting pods fill the quota that {step.blocker} needs to open it ({step.detail})",
+        "holds": f", which {blocker} {verb}{cap}",
+        "ahead": f" behind {blocker}",
+        "missing": f", where {blocker} has not arrived",
+        "member": f", of which {blocker} is a member",
+        "quota": f", and the waiting pods fill the quota that {blocker} needs to open it ({step.detail})",
     }
     return head + endings[step.how]

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
+from konductor_core.values.programs import program_of
 
 if TYPE_CHECKING:
     from konductor_core.conditions.wait_for import Unmet
@@ -19,7 +20,17 @@ if TYPE_CHECKING:
     from konductor_core.models.objects import Named
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Held", "Participation", "Vanished", "Wait", "is_bound", "qualified", "sharing_pods", "without_suffix"]
+__all__ = [
+    "Held",
+    "Participation",
+    "Vanished",
+    "Wait",
+    "is_bound",
+    "qualified",
+    "sharing_pods",
+    "waiting_program",
+    "without_suffix",
+]
 
 CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
@@ -44,6 +55,11 @@ class Held:
         return self.lease.holder
 
     @property
+    def shown(self) -> str:
+        """The name for people: the pod or process if the holder was generated, else the holder."""
+        return program_of(self.holder, {self.lease.pod}, self.lease.process)
+
+    @property
     def root(self) -> str:
         """The holder of the `koncli exec` inside which this holder runs, or else the holder itself."""
         return qualified(self.lease.namespace, self.lease.within) or self.lease.holder
@@ -51,7 +67,8 @@ class Held:
     @property
     def actor(self) -> str:
         """The pod or process that holds the lease, if known, else the holder. Each counts as one program."""
-        return qualified(self.lease.namespace, self.lease.pod or self.lease.process) or self.root
+        lease = self.lease
+        return qualified(lease.namespace, lease.pod or lease.process or program_of(lease.within)) or self.holder
 
     @property
     def pods(self) -> list[str]:
@@ -111,6 +128,11 @@ class Wait:
     """Outside pods, the Python process that waits, if it is known."""
 
     @property
+    def shown(self) -> str:
+        """The name for people: the pod or process if the holder was generated, else the holder."""
+        return program_of(self.holder, {self.pod}, self.process)
+
+    @property
     def root(self) -> str:
         """The holder of the `koncli exec` inside which this waiter runs, or else the waiter itself."""
         return qualified(self.namespace, self.within) or self.holder
@@ -118,7 +140,12 @@ class Wait:
     @property
     def actor(self) -> str:
         """The pod or process that waits, if known, else the holder."""
-        return qualified(self.namespace, self.pod or self.process) or self.root
+        return qualified(self.namespace, self.pod or self.process or program_of(self.within)) or self.holder
+
+
+def waiting_program(wait: Wait) -> str:
+    """Return the name of a waiter in a likely deadlock: its process or `koncli exec`, or else as it is shown."""
+    return wait.actor if wait.process or wait.within else wait.shown
 
 
 def qualified(guest: str, name: str) -> str:

@@ -1,7 +1,7 @@
 """Answers "what did each pod of this namespace wait for and hold, and where did it arrive?" Does no I/O.
 
-The method replays the events of each object as *activities*, and then names the *actor* of each: its pod, if that is
-known. So a lease of the holder `load-x7k9q/3f2a9c01de` and an arrival of the Job `load` both belong to the pod
+The method replays the events of each object as *activities*, and then names the *actor* of each: its pod or process, if
+that is known. So a lease of the holder `load-x7k9q/3f2a9c01de` and an arrival of the Job `load` both belong to the pod
 `load-x7k9q`.
 
 Redis keeps some 500 events of each object, so a history may have lost its beginning. Leases and waits from before then
@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
 from konductor_core.explain.past.stage_work import work_of_stages
 from konductor_core.explain.past.wait_for import waits_for_conditions
+from konductor_core.values.programs import host_of, program_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -63,9 +64,9 @@ class History:
         return {*self.actors, *pods, *(name for pod in pods for name in self.origins.names(pod))}
 
     def of(self, name: str) -> list[Activity]:
-        """Return the activities of a pod, holder, arrival or workload."""
-        pods = {pod for pod in self.actors.values() if pod == name or name in self.origins.names(pod)}
-        pods.add(self.actors.get(name, name))
+        """Return the activities of a pod, process, holder, arrival, workload or host."""
+        pods = {pod for pod in self.actors.values() if name in {pod, host_of(pod) or pod, *self.origins.names(pod)}}
+        pods.add(self.actors.get(name) or program_of(name, self.origins.pods))
         return [activity for activity in self.activities if activity.actor in pods]
 
 
@@ -101,8 +102,8 @@ def _order(activity: Activity) -> tuple[int, str, str]:
 
 
 def _pods_by_holder(replays: Iterable[Replay], graph: WaitGraph) -> dict[str, str]:
-    pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod}
-    pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod}
+    pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod or (wait.place and wait.process)}
+    pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod or held.lease.process}
     for replay in replays:
         pods |= replay.pods
     return pods
@@ -113,7 +114,7 @@ def _pod_of(pods_by_holder: Mapping[str, str], holder: str) -> str:
     if pod := pods_by_holder.get(holder):
         return pod
     match = _HOLDER_WITH_SUFFIX.fullmatch(holder)
-    return match[1] if match else holder
+    return program_of(match[1]) if match else holder
 
 
 class _ActorResolver:

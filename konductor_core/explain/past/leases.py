@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import LEASE_ENDS, WAIT_ENDS, ended_at
+from konductor_core.values.programs import program_of
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
 
 if TYPE_CHECKING:
@@ -52,8 +53,15 @@ class PastLease:
     sizes: list[tuple[int, int]] = field(default_factory=list)
     """The time of the grant and of each resize, with the number of permits from then on."""
     pods: list[str] = field(default_factory=list)
+    process: str = ""
+    """Outside pods, the process that still has the lease."""
     result: Result | None = None
     """The result of the work, if the events have it."""
+
+    @property
+    def shown(self) -> str:
+        """The name for people: the pod or process if the holder was generated, else the holder."""
+        return program_of(self.holder, self.pods, self.process)
 
     @property
     def permits(self) -> int | None:
@@ -115,6 +123,7 @@ class LeaseLog:
             lease.slots = held.slots
             lease.sizes = [(held.since_ms, held.permits)]
         lease.pods = list(dict.fromkeys([*lease.pods, *(user.pod for user in held.users if user.pod)]))
+        lease.process = held.process
         lease.end, lease.ended_ms, lease.detail = "held", None, ""
         return lease
 

@@ -1,12 +1,14 @@
 """`koncli explain` links the locks and the waits of a Python program outside pods, although it names no holder."""
 
 import os
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
 
 import pytest
 
+from konductor_core.settings.callers import name_of
 from konductor_core.values.process import describe_process
 from tests.support.servers import until
 
@@ -95,7 +97,8 @@ def test_two_programs_that_lock_in_opposite_order_are_a_likely_deadlock(cli, sta
     assert cycle(cli, a) == {(one, b, two), (two, a, one)}
     text = cli("explain", a).out
     assert f"Repair   stop {one}, which frees {a} within its TTL" in text
-    assert f"({two}) has held {b}" in text, "the chain goes on from the holder to what its process waits for"
+    second_name = f"laptop/{name_of(second_pid)}"
+    assert f"{second_name} has held {b}" in text, "the chain goes on from the holder to what its process waits for"
 
 
 @pytest.mark.parametrize("arrival", ["", "'shard-1'"])
@@ -123,3 +126,16 @@ def test_a_named_holder_and_an_adopted_lease_are_not_attributed_to_the_process(c
     assert lease.process
     cli.k.mutex("a").adopt(lease.holder, lease.token, ttl="5m", expires_in=60).renew()
     assert [cli.k.mutex(name).status().holders[0].process for name in "ab"] == ["", ""]
+
+
+def test_the_history_names_a_program_by_its_process_whichever_thread_has_asked(cli, start):
+    code = """
+k.mutex(mine).lock().release()
+ThreadPoolExecutor().submit(lambda: k.mutex(mine).lock().release()).result()
+k.barrier('both').arrive()
+pause()
+"""
+    cli.k.barrier("both").define(expected=3)
+    first, second = (f"laptop/{name_of(start(code, 'a', '')[1])}" for _ in range(2))
+    assert re.findall(r"laptop/\S+", cli("history", "mutex/a").out) == [first, first, second, second]
+    assert cli.k.explain(first).summary.startswith(f"{first} waits for nothing and holds nothing; it has arrived")

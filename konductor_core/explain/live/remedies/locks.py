@@ -63,9 +63,9 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], *, is_deadlock: bool) -
     namespace = held.lease.namespace or held.ref.namespace
     pods = _pods_of(graph, held)
     if pods and graph.awaits_readiness(held):
-        yield Remedy(f"see why {held.holder} is not ready", kubectl(namespace, "describe", "pod", pods[0]), "inspect")
+        yield Remedy(f"see why {held.shown} is not ready", kubectl(namespace, "describe", "pod", pods[0]), "inspect")
     if pods and not is_deadlock:
-        yield Remedy(f"see what {held.holder} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
+        yield Remedy(f"see what {held.shown} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
     if held.end and not held.end.uid and not pods:  # a barrier's hold between two steps; a Job's hold has a UID
         yield Remedy("see whether the next step of its run exists", kubectl(namespace, "get", "jobs,pods"), "inspect")
         yield from of_refused_task(graph, held.end)
@@ -99,7 +99,7 @@ def ending_holder(graph: WaitGraph, held: Held, when: str) -> Remedy:
     _, deployment = split_guest(origin.name)
     replacement = f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
     command = kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:MAX_PODS_IN_COMMAND]))
-    return Remedy(f"{when}end {held.holder}", command, risk=f"{_WORK_IS_LOST}{replacement}")
+    return Remedy(f"{when}end {held.shown}", command, risk=f"{_WORK_IS_LOST}{replacement}")
 
 
 def _pods_of(graph: WaitGraph, held: Held) -> list[str]:
@@ -117,13 +117,13 @@ def releasing_by_force(leases: Iterable[Held]) -> Iterator[Remedy]:
         if is_bound(held):  # no force is needed: the controller releases this lease once its pod has ended
             continue
         words = ("fail", "--holder", held.holder) if held.ref.kind == Kind.ONCE else ("force-release", held.holder)
-        risk = f"{held.holder} is not stopped, and may keep working beside the next holder"
+        risk = f"{held.shown} is not stopped, and may keep working beside the next holder"
         if any(user.uid and not user.client for user in held.lease.users):  # a sidecar, or a program in a pod
             risk = (
-                f"Konductor stops the pod of {held.holder} only if it holds the lock by an annotation, "
+                f"Konductor stops the pod of {held.shown} only if it holds the lock by an annotation, "
                 "and the next holder starts before that pod has exited"
             )
-        yield Remedy(f"if {held.holder} is gone, end its lease", koncli(held.ref, *words), "override", risk)
+        yield Remedy(f"if {held.shown} is gone, end its lease", koncli(held.ref, *words), "override", risk)
 
 
 def of_refused_task(graph: WaitGraph, end: HoldEnd) -> Iterator[Remedy]:

@@ -273,7 +273,7 @@ def test_a_pod_is_found_by_its_name_under_any_holder_name() -> None:
         permits(Kind.MUTEX, "m", (lease("job-1/0123456789", pod="job-1"),), (waiter("leader", pod="job-2"),)),
         barrier("b", 2, (), ("job-3",)),
     )
-    assert lines(told("job-1", *objects))[0] == "job-1/0123456789 waits for nothing"
+    assert lines(told("job-1", *objects))[0] == "job-1 waits for nothing"
     assert lines(told("job-2", *objects))[0].startswith("leader has waited for mutex/m")
     assert told("pod/job-2", *objects) == told("job-2", *objects)
     assert lines(told("job-3", *objects))[0].startswith("job-3 has waited for barrier/b")
