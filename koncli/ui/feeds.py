@@ -16,6 +16,7 @@ from koncli.follow import Feeder
 from koncli.live_snapshot import LiveSnapshot
 from koncli.ui.histories import Histories
 from koncli.ui.lookups import Lookups
+from koncli.ui.page_reads import PageReader, for_pages
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable
@@ -50,7 +51,6 @@ class Feed:
 
     def __init__(self, client: Konductor, on_change: Callable[[], None], cluster: Cluster | None = None) -> None:
         self.namespace = client.namespace
-        self._client = client
         self._live = LiveSnapshot(
             client,
             lambda key, _: self.histories.changed(*key),  # this `key` is the kind and name of an object
@@ -65,8 +65,10 @@ class Feed:
         """Why Redis cannot be reached. Empty while it can."""
         self._outage_start_ms = 0
         self._first_read_deadline = 0.0
-        self.histories = Histories(client, lambda: bool(self._outage))
-        self._lookups = Lookups(client, lambda: self._outage)
+        page_client = Konductor(settings=for_pages(client.settings))
+        self._reader = PageReader(page_client, lambda: self._outage, self._handle_outage)
+        self.histories = Histories(self._reader)
+        self._lookups = Lookups(self._reader)
 
     def start(self) -> None:
         """Begin to read."""
@@ -76,6 +78,7 @@ class Feed:
     def stop(self) -> None:
         """Stop reading, and close the connections."""
         self._feeder.stop()
+        self._reader.close()
 
     def wait(self) -> None:
         """Wait until all objects were read, or until the deadline for that. Raises the error that ended the feed."""
@@ -120,12 +123,12 @@ class Feed:
 
     def keys(self, status: Status | None) -> KeysStatus | None:
         """Return a keyed object's keys that are in use or were used last. None for other objects, or in an outage."""
-        if status and status.spec.keyed and not status.key and not self._outage:
+        if status and status.spec.keyed and not status.key:
             with suppress(NotFound, Unavailable):
-                return self._client.driver.run(read_key_list(status.ref, MAX_KEYS_LISTED))
+                return self._reader.read(read_key_list(status.ref, MAX_KEYS_LISTED))
         return None
 
-    # ------------------------------------------------------------- in the feed's thread
+    # ------------------------------------------------ in the thread of the feed or a page
 
     def _handle_change(self) -> None:
         """Note that Redis can be reached, because a read has succeeded, and pass the change on."""

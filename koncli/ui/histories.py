@@ -23,9 +23,9 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
-    from konductor_core.client import Konductor
+    from koncli.ui.page_reads import PageReader
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Event, Status
@@ -62,11 +62,10 @@ class _CachedEvents(NamedTuple):
 
 
 class Histories:
-    """The cached histories of one namespace. Nothing is read while `is_away` reports an outage of Redis."""
+    """The cached histories of one namespace. During an outage of Redis, they are those that were read last."""
 
-    def __init__(self, client: Konductor, is_away: Callable[[], bool]) -> None:
-        self._client = client
-        self._is_away = is_away
+    def __init__(self, reader: PageReader) -> None:
+        self._reader = reader
         self._change_counts: Counter[tuple[str, str]] = Counter()
         """How often each object has changed, by kind and name."""
         self._events: dict[ObjectRef, _CachedEvents] = {}
@@ -80,43 +79,44 @@ class Histories:
 
     def of(self, refs: Sequence[ObjectRef], limit: int = EVENTS_KEPT) -> dict[ObjectRef, Sequence[Event]]:
         """Return the newest events of objects, oldest first."""
-        stale_refs = [] if self._is_away() else [ref for ref in refs if self._is_stale(ref, limit)]
-        with suppress(Unavailable):  # the feed notices an outage, too
-            self._client.driver.run(gather(self._read(ref, limit) for ref in stale_refs))
+        stale_refs = [ref for ref in refs if self._is_stale(ref, limit)]
+        with suppress(Unavailable):
+            self._reader.read(gather(self._read(ref, limit) for ref in stale_refs))
         return {ref: self._events.get(ref, _CachedEvents()).events[-limit:] for ref in refs}
 
-    def of_leases(self, status: Status | None, key: str = "") -> Sequence[Event]:
-        """Return all events that Redis has about the leases of an object, or of one `key`, oldest first."""
+    def of_leases(self, status: Status | None, key: str = "") -> Sequence[Event] | None:
+        """Return all events that Redis has about the leases of an object, or of one `key`, oldest first.
+
+        Returns None if the object grants no leases, or if its events could never be read.
+        """
         if not isinstance(status, PermitStatus):
-            return ()
+            return None
         ref = status.ref._replace(key=key)
         cached = self._lease_events.get(ref, _CachedEvents(changes=_NEVER_READ))
         changes = self._change_counts[ref.kind, ref.name]
-        if cached.changes != changes and not self._is_away():
+        if cached.changes != changes:
             redis_keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, key)
             with suppress(Unavailable, Unreadable):
-                read_events = self._client.driver.run(lease_events(redis_keys, is_keyed=status.spec.keyed))
+                read_events = self._reader.read(lease_events(redis_keys, is_keyed=status.spec.keyed))
                 cached = self._lease_events[ref] = _CachedEvents(read_events, MAX_EVENTS, changes)
-        return cached.events
+        return None if cached.changes == _NEVER_READ else cached.events
 
     def with_present_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
         """Return a snapshot with the latest start and end times and results of its pods, read from Redis now.
 
         Those of the feed may be out of date, because Redis announces no change of them.
         """
-        if not self._is_away():
-            with suppress(Unavailable):
-                pods = self._client.driver.run(origins.read(snapshot.namespace))
-                return replace(snapshot, origins=pods)
+        with suppress(Unavailable):
+            pods = self._reader.read(origins.read(snapshot.namespace))
+            return replace(snapshot, origins=pods)
         return snapshot
 
     def recent(self, statuses: Iterable[Status]) -> Mapping[ObjectRef, Sequence[Event]]:
         """Return the newest events of all objects that were used, and of the keys that were used last."""
         statuses = list(statuses)
         keyed_refs = [status.ref for status in statuses if status.spec.keyed and not status.key]
-        if not self._is_away():
-            with suppress(Unavailable):
-                self._client.driver.run(gather(self._read_keys(ref) for ref in keyed_refs))
+        with suppress(Unavailable):
+            self._reader.read(gather(self._read_keys(ref) for ref in keyed_refs))
         refs = [ref for status in statuses for ref in self._refs_with_history(status)]
         chosen_refs = list(dict.fromkeys(refs))[:MAX_HISTORIES]
         return self.of(chosen_refs, min(EVENTS_KEPT, MAX_EVENTS // max(1, len(chosen_refs))))

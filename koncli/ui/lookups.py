@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import NotFound, Unavailable, Unreadable
 from konductor_core.flows.protocol.gathering import gather, or_none
-from konductor_core.flows.protocol.objects import keys_of
+from konductor_core.flows.protocol.objects import keys_of, list_objects
 from konductor_core.flows.reading.namespace_snapshots import ITEMS_READ, WAITERS_READ, read_object, read_with_waiters
 from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys
 from konductor_core.storage.keys import keys_limit
@@ -21,7 +21,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from konductor_core.client import Konductor
+    from koncli.ui.page_reads import PageReader
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
     from konductor_core.models import Status
@@ -47,14 +47,10 @@ class _Result(NamedTuple):
 
 
 class Lookups:
-    """Adds statuses to the snapshots of one namespace. `outage` returns why Redis cannot be reached, or "" if it can.
+    """Adds statuses to the snapshots of one namespace. During an outage, they are those that were read last."""
 
-    During an outage, the statuses are those that were read last.
-    """
-
-    def __init__(self, client: Konductor, outage: Callable[[], str]) -> None:
-        self._client = client
-        self._outage = outage
+    def __init__(self, page_reader: PageReader) -> None:
+        self._page_reader = page_reader
         self._results: dict[tuple[Reader, ObjectRef], _Result] = {}
 
     def with_named(self, snapshot: NamespaceSnapshot, ref: ObjectRef) -> NamespaceSnapshot:
@@ -91,19 +87,20 @@ class Lookups:
     def _unread_objects(self, snapshot: NamespaceSnapshot) -> list[ObjectRef]:
         """Return the objects that are beyond the feed's limit. Raises `Unavailable`."""
         has_all_objects = snapshot.unread == sum(snapshot.unread_keys.values())
-        if has_all_objects or self._outage():
+        if has_all_objects:
             return []
-        listed_refs = {ObjectRef(kind, snapshot.namespace, name) for kind, name in self._client.objects()}
+        listed = self._page_reader.read(list_objects(snapshot.namespace, None))
+        listed_refs = {ObjectRef(kind, snapshot.namespace, name) for kind, name in listed}
         return sorted(listed_refs - {status.ref for status in snapshot.statuses})
 
     def _read(self, reader: Reader, ref: ObjectRef) -> Reading:
         """Return what a reader finds: nothing if `ref` does not exist. Raises `Unavailable` without an earlier find."""
-        return self._client.driver.run(self._look_up(reader, ref))
+        return self._page_reader.run(self._look_up(reader, ref))
 
     def _read_all(self, reader: Reader, refs: Sequence[ObjectRef]) -> dict[ObjectRef, Reading]:
         """Return what a reader finds for each object, except for those that cannot be read."""
         lookups = [or_none(self._look_up(reader, ref), Unavailable, Unreadable) for ref in refs]
-        readings = self._client.driver.run(gather(lookups))
+        readings = self._page_reader.run(gather(lookups))
         return {ref: reading for ref, reading in zip(refs, readings, strict=True) if reading}
 
     def _look_up(self, reader: Reader, ref: ObjectRef) -> Flow[Reading]:
@@ -113,9 +110,7 @@ class Lookups:
         if last and began < last.reuse_until:
             return last.reading
         try:
-            if outage := self._outage():
-                raise Unavailable(outage)  # noqa: TRY301 - a known outage is handled as a new one is
-            reading = yield from reader(ref)
+            reading = yield from self._page_reader.guarded(reader(ref))
         except NotFound:
             self._results.pop((reader, ref), None)
             return (), 0

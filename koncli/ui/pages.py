@@ -109,7 +109,10 @@ class Pages:
         exist, and the page is soon rendered again.
         """
         try:
-            return self._route(feed, subpath, query)
+            was_reachable = not feed.outage
+            page = self._route(feed, subpath, query)
+            lacks_notice = was_reachable and feed.outage  # the page's own reads have found the outage
+            return self._route(feed, subpath, query) if lacks_notice else page
         except NotFound:
             if feed.outage:
                 raise _without_redis(feed.outage) from None
@@ -157,7 +160,8 @@ class Pages:
         if lease_events:
             state = replace(state, snapshot=feed.histories.with_present_pods(state.snapshot))
         span_ms = to_ms(since, what="since") if since else None
-        content |= {"since": since, "lanes": leases.draw(state, ref, lease_events, span_ms)}
+        lanes = None if lease_events is None else leases.draw(state, ref, lease_events, span_ms)
+        content |= {"since": since, "lanes": lanes}
         return self._fill("object.html", f"{ref.id} · {ref.namespace}", state, content)
 
     def _fill(self, template: str, title: str, state: State | None, content: Mapping[str, Any]) -> Page:

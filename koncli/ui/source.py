@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from koncli.cluster.namespaces import list_namespaces
 from koncli.output.commands import runnable
+from koncli.ui.page_reads import for_pages
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -79,8 +80,7 @@ class AppSource:
         Raises `Unavailable` during an outage.
         """
         cluster = self._app.cluster
-        settings = self._settings._replace(retries=0)  # the page shows an outage, and does not wait for its end
-        listed_names = list_namespaces(cluster if cluster and cluster.has_redis else None, settings)
+        listed_names = list_namespaces(cluster if cluster and cluster.has_redis else None, for_pages(self._settings))
         return sorted({self.namespace, *(listed_names or ())})
 
     def runnable(self, command: str) -> str:

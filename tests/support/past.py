@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from koncli.ui.histories import Histories
+from koncli.ui.page_reads import PageReader
 from koncli.ui.state import State
 from koncli.ui.views import timeline
 from konductor_core.flows.reading.namespace_snapshots import read_namespace_snapshot
@@ -12,13 +13,22 @@ from konductor_core.flows.reading.namespace_snapshots import read_namespace_snap
 if TYPE_CHECKING:
     from konductor_core import Konductor
 
-__all__ = ["decided", "remember"]
+__all__ = ["decided", "histories_of", "page_reader", "remember"]
+
+
+def page_reader(k: Konductor) -> PageReader:
+    """Return a reader for a client's namespace, whose Redis is never away."""
+    return PageReader(k, lambda: "", lambda _error: None)
+
+
+def histories_of(k: Konductor) -> Histories:
+    return Histories(page_reader(k))
 
 
 def remember(k: Konductor) -> State:
     """Return the present state, with the histories of all objects that were used."""
     snapshot = k.driver.run(read_namespace_snapshot(k.namespace))
-    histories = Histories(k, lambda: False).recent(snapshot.statuses)
+    histories = histories_of(k).recent(snapshot.statuses)
     return replace(State(snapshot, snapshot.notes.now_ms), histories=histories)
 
 

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
 from koncli.ui.views.load import chart
@@ -16,7 +15,7 @@ from konductor_core import Konductor
 from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot, read_namespace_snapshot
 from konductor_core.values.identity import ObjectRef
 from tests.core.explain.past.events import EVENTS, OBJECTS
-from tests.support.past import remember
+from tests.support.past import histories_of, remember
 from tests.support.snapshots import MINUTE, NOW, barrier, mutex
 from tests.ui.serving import expect, queue, serve
 
@@ -95,7 +94,7 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
         k.mutex(name).define()
     for name in ("a", "b"):
         k.mutex(name).lock(holder="worker")
-    histories, statuses = Histories(k, lambda: False), k.driver.run(read_namespace_snapshot("etl")).statuses
+    histories, statuses = histories_of(k), k.driver.run(read_namespace_snapshot("etl")).statuses
     with valkey_server.client() as client:
         before = reads(client)
         first = histories.recent(statuses)
@@ -111,7 +110,7 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
 
 def test_a_history_that_has_moved_on_far_is_read_without_a_gap(k: Konductor) -> None:
     k.mutex("busy").define()
-    ref, histories = ObjectRef("Mutex", "etl", "busy"), Histories(k, lambda: False)
+    ref, histories = ObjectRef("Mutex", "etl", "busy"), histories_of(k)
     assert len(histories.of([ref], 4)[ref]) == 1
     for name in ("a", "b", "c"):
         k.mutex("busy").lock(holder=name)

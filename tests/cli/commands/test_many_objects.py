@@ -5,7 +5,6 @@ import json
 import pytest
 
 from koncli.screen.board import Board
-from koncli.ui.histories import Histories
 from koncli.ui.lookups import Lookups
 from konductor_core.client import Konductor
 from konductor_core.flows.acquisition.permits import AcquireRequest
@@ -16,6 +15,7 @@ from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.process import Owner
+from tests.support.past import histories_of, page_reader
 from tests.support.proxy import Proxy
 
 pytestmark = pytest.mark.extended
@@ -155,8 +155,8 @@ def test_the_feeds_of_top_and_the_web_ui_take_few_round_trips(cli, proxy):
     with Konductor(proxy.url, namespace="etl") as k:
         for read in (
             Board(k).follower.read_all,
-            lambda: Histories(k, lambda: False).recent(snapshot.statuses),
-            lambda: Lookups(k, lambda: "").with_matches(snapshot, "a"),
+            lambda: histories_of(k).recent(snapshot.statuses),
+            lambda: Lookups(page_reader(k)).with_matches(snapshot, "a"),
         ):
             before = proxy.round_trips
             read()
