@@ -114,12 +114,27 @@ class Feed:
         with self._lock:
             now_ms = self._outage_start_ms if self._outage else self._live.now_ms()
             state = State.at(now_ms, snapshot)
-            return replace(state, outage=self._outage, partial=partial, unreadable=self._live.unreadable.copy())
+            unreadable = self._live.unreadable.copy()
+            return replace(state, outage=self._outage, partial=partial, unreadable=unreadable, named=named)
 
-    def state_with_past(self, *, all_busy_keys: bool = False) -> State:
+    def state_with_past(self) -> State:
         """Return the present state, and the histories of the objects that were used."""
-        state = self.state(all_busy_keys=all_busy_keys)
+        state = self.state()
         return replace(state, histories=self.histories.recent(state.snapshot.statuses))
+
+    def state_of_holders(self, named: ObjectRef | None) -> State:
+        """Return the present state with all keys in use, and the histories in which a holder is looked up.
+
+        Redis has no list of what a holder has used, and a namespace may have too many histories to read them all. So a
+        link to a holder has `named` the object or key on whose page it stands, and that history is always read.
+        """
+        state = self.state(named, all_busy_keys=True)
+        statuses = state.snapshot.statuses
+        # A key's own history replaces the one from `of_keys`, which lacks the waits.
+        histories = {**self.histories.of_keys(statuses), **self.histories.recent(statuses)}
+        if named:
+            histories |= {ref: events for ref, events in self.histories.of([named]).items() if events}
+        return replace(state, histories=histories)
 
     def keys(self, status: Status | None) -> KeysStatus | None:
         """Return a keyed object's keys that are in use or were used last. None for other objects, or in an outage."""

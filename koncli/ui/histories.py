@@ -7,7 +7,7 @@ A *key* is one of the independent copies of a keyed object, such as `orders` in 
 granted lock or permit.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -45,6 +45,8 @@ MAX_EVENTS: Final = 10_000
 MAX_KEYS: Final = 20
 """The most keys of one object whose histories are read. Those that were used last are chosen."""
 
+MAX_KEYED_LOCKS: Final = 20
+"""The most keyed locks of a namespace of which `of_keys` reads the leases."""
 
 _NEVER_READ: Final = -1
 """A count of changes that no object has, so that the first read takes place."""
@@ -120,6 +122,17 @@ class Histories:
         refs = [ref for status in statuses for ref in self._refs_with_history(status)]
         chosen_refs = list(dict.fromkeys(refs))[:MAX_HISTORIES]
         return self.of(chosen_refs, min(EVENTS_KEPT, MAX_EVENTS // max(1, len(chosen_refs))))
+
+    def of_keys(self, statuses: Iterable[Status]) -> Mapping[ObjectRef, Sequence[Event]]:
+        """Return the events that `koncli history` has of keyed locks, by key. That takes one read for all keys."""
+        locks = [status for status in statuses if isinstance(status, PermitStatus)]
+        keyed_locks = [lock for lock in locks if lock.spec.keyed and not lock.key]
+        events_by_key = defaultdict(list)
+        for lock in keyed_locks[:MAX_KEYED_LOCKS]:
+            for event in self.of_leases(lock) or ():
+                if event.key:
+                    events_by_key[lock.ref._replace(key=event.key)].append(replace(event, key=None))
+        return events_by_key
 
     def keys(self, statuses: Iterable[Status]) -> list[Status]:
         """Return the statuses of the keys that `recent` has found for these objects. Reads nothing."""

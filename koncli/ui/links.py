@@ -40,9 +40,13 @@ def url(namespace: str, name: str = "") -> str:
     return f"/{ref.namespace}/{ref.kind.lower()}/{ref.name}{query}"
 
 
-def holder_url(namespace: str, name: str) -> str:
-    """Return the URL of a pod or a holder, even if its name looks like an object's."""
-    return f"/{namespace}/holder?{urlencode({'name': name})}"
+def holder_url(namespace: str, name: str, at: ObjectRef | None = None) -> str:
+    """Return the URL of a pod or a holder, even if its name looks like an object's.
+
+    `at` is an object or key that the holder has used, and whose history the page must read.
+    """
+    query = {"name": name, "at": at.id} if at else {"name": name}
+    return f"/{namespace}/holder?{urlencode(query)}"
 
 
 def moment(at_ms: int, mode: str = "since") -> Markup:
@@ -60,13 +64,16 @@ class Linker:
     """Turns the names in sentences into links.
 
     `names` are all names that have a page. Those that are also in `objects` lead to the page of an object, and the
-    others to the page of a holder.
+    others to the page of a holder. For `at`, see `holder_url`.
     """
 
-    def __init__(self, namespace: str, names: Collection[str], objects: Collection[str]) -> None:
+    def __init__(
+        self, namespace: str, names: Collection[str], objects: Collection[str], at: ObjectRef | None = None
+    ) -> None:
         self._namespace = namespace
         self._names = names
         self._objects = objects
+        self._at = at
 
     def linked(self, text: str, *fields: str) -> Markup:
         """Return a sentence as HTML, with a link for each name in `fields` that has a page.
@@ -85,5 +92,6 @@ class Linker:
 
     def link(self, name: str) -> Markup:
         """Return the link to an object, a pod or a holder."""
-        url_of = url if name in self._objects else holder_url  # a holder may be called like an object
-        return Markup('<a href="{}">{}</a>').format(url_of(self._namespace, name), name)
+        is_object = name in self._objects  # a holder may be called like an object
+        address = url(self._namespace, name) if is_object else holder_url(self._namespace, name, self._at)
+        return Markup('<a href="{}">{}</a>').format(address, name)

@@ -138,13 +138,12 @@ class Pages:
                 content["grid"] = grid.grid(statuses, content["uses"])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
-                state = feed.state_with_past(all_busy_keys=True)
-                name = query.get("name", "")
-                content = holder.view(state, name)
-                return self._fill("holder.html", f"{name} · {namespace}", state, content)
+                at = query.get("at", "")
+                state = feed.state_of_holders(_object_at(namespace, *at.split("/", 2)) if "/" in at else None)
+                content = holder.view(state, query.get("name", ""))
+                return self._fill("holder.html", f"{content['name']} · {namespace}", state, content)
             case [kind, name]:
-                key = query.get("key", "")
-                ref = ObjectRef(Kind.parse(kind), namespace, check_name(name), check_key(key) if key else "")
+                ref = _object_at(namespace, kind, name, query.get("key", ""))
                 return self._object_page(feed, ref, query.get("since", ""))
             case _:
                 raise InvalidInput(f"there is no page /{namespace}/{subpath}", hint=f"/{namespace} has the overview")
@@ -168,6 +167,11 @@ class Pages:
         linked = None if state is None else state.linked
         html = self._templates.get_template(template).render(content, title=title, state=state, linked=linked)
         return Page(title, html, is_complete=state is None or not state.partial)
+
+
+def _object_at(namespace: str, kind: str, name: str, key: str = "") -> ObjectRef:
+    """Return the object or key that the parts of an address name. Raises `InvalidInput`."""
+    return ObjectRef(Kind.parse(kind), namespace, check_name(name), check_key(key) if key else "")
 
 
 def _without_redis(reason: str) -> Unavailable:

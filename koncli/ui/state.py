@@ -40,6 +40,8 @@ class State:
     """The error of each object whose content in Redis was not written by Konductor."""
     histories: Mapping[ObjectRef, Sequence[Event]] = field(default_factory=dict)
     """The events of the objects that the page needs, oldest first."""
+    named: ObjectRef | None = None
+    """The object or key that the page's address names. The links to holders pass it on."""
 
     @classmethod
     def at(cls, now_ms: int, snapshot: NamespaceSnapshot) -> State:
@@ -101,7 +103,7 @@ class State:
     @property
     def linked(self) -> Callable[..., Markup]:
         """A function that turns a sentence into HTML, in which names are links."""
-        return Linker(self.namespace, self.names, self.objects).linked
+        return Linker(self.namespace, self.names, self.objects, self.named).linked
 
 
 def _advanced_to(status: Status, now_ms: int) -> Status:

@@ -95,9 +95,11 @@ def test_names_are_text_and_each_link_leads_to_its_page(cli: Cli, page: Page, va
         expect(page.locator(FOREIGN)).to_have_count(0)
         found |= set(page.eval_on_selector_all("main a", "links => links.map(a => a.getAttribute('href'))"))
 
-    named = {parse_qs(urlsplit(each).query)["name"][0] for each in found if each.startswith("/etl/holder?")}
-    assert named >= {*NAMES}
-    for each in found:
+    # A holder has one address for each object whose page links to it. One of them stands for the others.
+    of_holders = {each for each in found if each.startswith("/etl/holder?")}
+    named = {parse_qs(urlsplit(each).query)["name"][0]: each for each in sorted(of_holders)}
+    assert named.keys() >= {*NAMES}
+    for each in (*(found - of_holders), *named.values()):
         assert page.request.get(served.page(each)).ok, each
     for name in (IMAGE, "mutex/orders", ".."):
         page.goto(served.page("/etl/semaphore/held"))

@@ -9,10 +9,13 @@ from konductor_core.explain.past.activity_text import activity_text
 
 if TYPE_CHECKING:
     from koncli.ui.state import State
+    from konductor_core.explain.past.activities import Activity
 
 __all__ = ["view"]
 
 ACTIVITIES_SHOWN: Final = 100
+
+NOT_ALL_EVENTS: Final = "Only recent events were searched: follow a link on the page of an object that it has used."
 
 
 def view(state: State, name: str) -> dict[str, Any]:
@@ -31,7 +34,7 @@ def view(state: State, name: str) -> dict[str, Any]:
         explanation = explain_in(graph, name, is_holder=True)
     except NotFound as error:
         if not activities:
-            raise NotFound(error.message, hint=unread_note or error.hint) from None
+            raise NotFound(f"{error.message}. {NOT_ALL_EVENTS}", hint=unread_note or error.hint) from None
         explanation = None  # only its past is known
     return {
         "explanation": explanation,
@@ -40,5 +43,13 @@ def view(state: State, name: str) -> dict[str, Any]:
         "held": [(held, amount(held.ref.kind, held.lease.permits, held.lease.mode)) for held in leases.values()],
         "waits": [(wait, reason(graph, wait)) for wait in waits.values()],
         "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if leases or waits else (),
-        "past": [(activity, activity_text(graph, activity)) for activity in reversed(activities[-ACTIVITIES_SHOWN:])],
+        "past": [(activity, _text(state, activity)) for activity in reversed(activities[-ACTIVITIES_SHOWN:])],
     }
+
+
+def _text(state: State, activity: Activity) -> str:
+    # A key that was not read is idle or has expired, so its lease has ended even if no event says so.
+    is_open_lease = activity.kind == "held" and activity.end_ms is None
+    if is_open_lease and activity.ref not in state.graph.statuses:
+        return f"held {activity.ref.id}; the end is not recorded"
+    return activity_text(state.graph, activity)
