@@ -107,10 +107,10 @@ class Feed:
         snapshot = self._live.latest or self._live.objects()
         if named and named.parent not in self._live.unreadable:
             snapshot = self._lookups.with_named(snapshot, named)
-        if all_busy_keys:
-            snapshot = self._lookups.with_busy_keys(snapshot)
         if matching:
             snapshot = self._lookups.with_matches(snapshot, matching)
+        if all_busy_keys:  # last, because the objects that were added may have unread keys too
+            snapshot = self._lookups.with_busy_keys(snapshot)
         with self._lock:
             now_ms = self._outage_start_ms if self._outage else self._live.now_ms()
             state = State.at(now_ms, snapshot)

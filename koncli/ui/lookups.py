@@ -13,7 +13,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.errors import NotFound, Unavailable, Unreadable
 from konductor_core.flows.protocol.gathering import gather, or_none
 from konductor_core.flows.protocol.objects import keys_of, list_objects
-from konductor_core.flows.reading.namespace_snapshots import ITEMS_READ, WAITERS_READ, read_object, read_with_waiters
+from konductor_core.flows.reading.namespace_snapshots import (
+    ITEMS_READ,
+    WAITERS_READ,
+    read_object,
+    read_with_waiters,
+    unread_keys_of,
+)
 from konductor_core.flows.reading.snapshots import PAGES_AT_ONCE, read_keys
 from konductor_core.storage.keys import keys_limit
 from konductor_core.values.identity import Kind, ObjectRef
@@ -141,12 +147,21 @@ def _extended(snapshot: NamespaceSnapshot, statuses: Iterable[Status]) -> Namesp
 def _with_objects(snapshot: NamespaceSnapshot, readings: Mapping[ObjectRef, Reading]) -> NamespaceSnapshot:
     """Return the snapshot with the objects and their busiest keys that `read_object` has found."""
     statuses: list[Status] = []
-    busy_keys = dict(snapshot.busy_keys)
+    busy_keys = {}
+    unread_object_count = snapshot.unread - sum(snapshot.unread_keys.values())
     for ref, (object_statuses, busy_count) in readings.items():
         statuses += object_statuses
+        if object_statuses and unread_object_count:  # else it is new, and was not counted
+            unread_object_count -= 1
         if busy_count:
             busy_keys[ref] = busy_count
-    return replace(_extended(snapshot, statuses), busy_keys=busy_keys)
+    unread_keys = snapshot.unread_keys | unread_keys_of(busy_keys)
+    return replace(
+        _extended(snapshot, statuses),
+        unread=unread_object_count + sum(unread_keys.values()),
+        unread_keys=unread_keys,
+        busy_keys=snapshot.busy_keys | busy_keys,
+    )
 
 
 def _one_key(ref: ObjectRef) -> Flow[Reading]:

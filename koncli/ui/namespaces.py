@@ -46,7 +46,9 @@ class Entry(NamedTuple):
         statuses = self.state.snapshot.statuses
         awaited_count = sum(bool(self.state.graph.waiting(status.ref)) for status in statuses)
         so_far = " so far" if self.state.partial else ""
-        summary = f"{counted(len(statuses), 'object')}{so_far}, {awaited_count or 'none'} with waiters"
+        summary = f"{counted(self.state.object_count, 'object')}{so_far}, {awaited_count or 'none'} with waiters"
+        if self.state.snapshot.unread:
+            summary += f" among the {len(statuses)} that were read"
         hosts = sorted({request.ref.namespace for request in self.state.host_requests if request.is_waiting})
         return f"{summary}; waits in {named(hosts)}" if hosts else summary
 

@@ -128,7 +128,8 @@ class Pages:
         match subpath.split("/"):
             case [""]:
                 filters = overview.filters_of(query)
-                state = feed.state(all_busy_keys=any(filters.values()), matching=filters["text"])
+                needs_all_keys = any(filters.values()) or bool(query.get("all"))
+                state = feed.state(all_busy_keys=needs_all_keys, matching=filters["text"])
                 return self._fill("overview.html", namespace, state, overview.view(state, query))
             case ["pipeline"]:
                 state = feed.state_with_past()

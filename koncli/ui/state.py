@@ -54,6 +54,11 @@ class State:
         """The namespace."""
         return self.snapshot.namespace
 
+    @property
+    def object_count(self) -> int:
+        """The number of objects and keys, with the objects and keys in use that were not read."""
+        return len(self.snapshot.statuses) + self.snapshot.unread
+
     @cached_property
     def graph(self) -> WaitGraph:
         """The graph of who waits for which object, and who holds it."""

@@ -55,6 +55,16 @@ def test_the_holder_of_a_key_that_was_not_read_is_found(cli):
         assert "solo has held mutex/x/a" in text_of(pages.render("/etl/holder", {"name": "solo"}))
 
 
+def test_the_overview_counts_the_keys_that_it_has_not_read_and_can_show_them(cli, monkeypatch):
+    monkeypatch.setattr("konductor_core.flows.reading.namespace_snapshots.KEYS_READ", 3)
+    keyed(cli, Kind.MUTEX, *numbered(5))
+    with site(cli.k) as pages:
+        overview = text_of(pages.render("/etl", {}))
+        assert all(text in overview for text in ("6 of 6", "and 2 more", "has not read 2 of the 6"))
+        assert len(rows(pages.render("/etl", {"all": "1"}))) == 6
+        assert "6 objects, none with waiters among the 4 that were read" in text_of(pages.render("/", {}))
+
+
 def test_an_object_beyond_the_limit_is_found_with_its_keys(cli, monkeypatch):
     monkeypatch.setattr("koncli.ui.feeds.OBJECTS", 1)
     cli.k.barrier("first").define(1)
@@ -62,6 +72,7 @@ def test_an_object_beyond_the_limit_is_found_with_its_keys(cli, monkeypatch):
     with site(cli.k) as pages:
         assert rows(pages.render("/etl", {})) == ["barrier/first"]
         assert rows(pages.render("/etl", {"text": "mutex/x"})) == ["mutex/x", "mutex/x/orders"]
+        assert "2 of 3" in text_of(pages.render("/etl", {"text": "mutex/x"}))
         assert "Keyed 1 key in use" in text_of(pages.render("/etl/mutex/x", {}))
         assert "orders Locked held by h" in text_of(pages.render("/etl/mutex/x", {}))
         assert "1 object was not read" in text_of(pages.render("/etl/holder", {"name": "h"}))
