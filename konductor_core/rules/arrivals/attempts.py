@@ -39,7 +39,7 @@ from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
 from konductor_core.values.participants import COPY, VARIABLES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from konductor_core.check.steps import PodStep
 
@@ -534,8 +534,13 @@ def _deleted_ms(pod: KubePod) -> int:
 
 
 def end_time_ms(pod: KubePod, names: Sequence[str]) -> int:
-    """Return when the last of the containers `names` ended, or else when a condition of the pod last changed."""
-    states = [status.get("state") or {} for status in pod.app_statuses if not names or status["name"] in names]
-    ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
+    """Return when the last of the containers `names` ended, or else when the pod last changed."""
+    ends = _ends_ms(status for status in pod.app_statuses if not names or status["name"] in names)
     changes = [moment_ms(condition.get("lastTransitionTime")) for condition in pod.conditions]
-    return max(ends, default=0) or max(changes, default=0)
+    # The failure of an init container need not change a condition: the pod was not ready before it either.
+    return max(ends, default=0) or max([*changes, *_ends_ms(pod.init_statuses)], default=0)
+
+
+def _ends_ms(statuses: Iterable[Mapping[str, Any]]) -> list[int]:
+    states = [status.get("state") or {} for status in statuses]
+    return [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]

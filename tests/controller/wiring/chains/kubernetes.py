@@ -209,7 +209,7 @@ class Kubernetes:
                 latch = await self._wait_for_latch(keys, pod)
             code, error = Failed.exit_code * (latch.phase == "Failed"), f"{keys.id} has failed: {latch.reason}"
         self._world.k.driver.run(gated_waiters.drop_waiter(keys, pod.uid))
-        end = {"exitCode": code, "message": f"error: {error}" if code else ""}
+        end = {"exitCode": code, "message": f"error: {error}" if code else "", "finishedAt": now(self._world)}
         set_state("Failed" if code else "Pending", {"terminated": end})
         return not code
 
