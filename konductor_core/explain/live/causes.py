@@ -456,12 +456,22 @@ def _describe_root(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  #
         case Held():
             return f"{first.holder} holds {first.ref.id}; {first.ended_script}"
         case Unmet():
-            text = f"{first.check.ref.relative_to(root.namespace)} {sentences.not_met(first)}"
-            pod = pod_in_the_way(graph, first)
-            return f"{text}: {pod.text}" if pod else text
+            return _describe_unmet(graph, root, first)
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _describe_object(graph, root, first, others)
+
+
+def _describe_unmet(graph: WaitGraph, root: Root, condition: Unmet) -> str:
+    """Return the sentence for a condition of `wait-for`, with the problem of the awaited pod if that is known."""
+    text = f"{condition.check.ref.relative_to(root.namespace)} {sentences.not_met(condition)}"
+    if pod := pod_in_the_way(graph, condition):
+        return f"{text}: {pod.text}"
+    # Without a cluster to ask, as in a local run, only the origin of a failed pod has its exit code.
+    job = condition.subjects[0]
+    has_failed_here = (job.kind, job.namespace, condition.summary) == ("Job", graph.namespace, "Failed")
+    failed_pod = graph.failed_jobs.first_failed_pod(job.name) if has_failed_here else None
+    return f"{text}: pod {failed_pod.name} has {failed_pod.origin.result}" if failed_pod else text
 
 
 def _describe_crashes(graph: WaitGraph, pods: list[CrashingPod]) -> str:
