@@ -62,6 +62,7 @@ class Pages:
             "assets": assets,
             "where": source.where,
             "runnable": source.runnable,
+            "restart_command": source.restart_command,
             "url": links.url,
             "holder_url": links.holder_url,
         }

@@ -32,6 +32,10 @@ class Source(Protocol):
     def cluster(self) -> Cluster | None:
         """The cluster in which Redis is looked for, if any."""
 
+    @property
+    def restart_command(self) -> str:
+        """The command that starts a local run again, or "" if it is not known."""
+
     def connect(self, namespace: str) -> Konductor:
         """Return the connection of a namespace. Raises `KonductorError`."""
 
@@ -50,6 +54,8 @@ class Source(Protocol):
 
 class AppSource:
     """The source of a koncli command, whose options, environment variables or kubeconfig name the server."""
+
+    restart_command = ""
 
     def __init__(self, app: App) -> None:
         self._app = app

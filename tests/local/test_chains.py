@@ -85,8 +85,9 @@ class LocalChain:
         causes = [cause.to_dict() for cause in self.k.stuck().causes]
         page = self.page()
         shown = re.findall(r'(?s)<article class="cause.*?<strong>(.*?)</strong>', page)
+        page_complaints = self.chain.graph_complaints(page) + self.chain.path_complaints(page)
         differences = [] if shown == [cause["text"] for cause in causes] else [f"the web UI shows {shown}"]
-        return [*self.chain.culprit_complaints(causes), *self.chain.graph_complaints(page), *differences]
+        return [*self.chain.culprit_complaints(causes), *page_complaints, *differences]
 
 
 def _after(file: str, script: str) -> str:

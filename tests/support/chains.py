@@ -252,13 +252,23 @@ class Chain(NamedTuple):
         return [] if is_right else [f"the failed boxes are {boxes}"]
 
     def path_complaints(self, page):
-        """Return what is wrong with the critical path on the web UI's pipeline page, after the chain's success."""
+        """Return what is wrong with the critical path on the web UI's pipeline page, after success or failure."""
         table = "".join(re.findall(r'(?s)<table class="decisive">.*?</table>', page))
-        steps = [re.sub(r"<[^>]+>", " ", row).split() for row in re.findall(r'<th scope="row">.*', table)]
-        pods = [pod for pod, *_ in steps]
-        ends_at_last_job = bool(pods) and pods[0].startswith(self.job_name(self.stages[-1]))
-        is_right = ends_at_last_job and not any(pod.startswith(UNRELATED) for pod in pods)
-        return [] if is_right else [f"the critical path is {[' '.join(step) for step in steps]}"]
+        steps = [" ".join(re.sub(r"<[^>]+>", " ", row).split()) for row in re.findall(r'<th scope="row">.*', table)]
+        failed_jobs = re.findall(r'<p class="failure">.*?<strong>(.*?)</strong>', page)
+        # Any of the stages behind a failure may be the last to give up.
+        waiting_stages = self.stages[self.stages.index(self.broken) + 1 :] if self.broken else ()
+        last_jobs = tuple(map(self.job_name, waiting_stages or self.stages[-1:]))
+        checks = {
+            f"the failed Jobs are {failed_jobs}": failed_jobs == ([self.job_name(self.broken)] if self.broken else []),
+            "it has the unrelated Job": not any(step.startswith(UNRELATED) for step in steps),
+            "it does not end at the last Job": steps and steps[0].startswith(last_jobs),
+        }
+        if self.broken:
+            # A Job without annotations has no known pods, and stands for them.
+            failure = rf"({self.culprit()}\S* .*|{self.job_name(self.broken)} )failed \(.*code {EXIT_CODE}\b"
+            checks["it lacks the failure"] = any(re.match(failure, step) for step in steps)
+        return [f"{complaint}: {steps}" for complaint, is_right in checks.items() if not is_right]
 
     def unrelated(self, pod_spec):
         """Return the manifests of a semaphore, and of a Job of the same run that only holds it."""

@@ -40,7 +40,9 @@ def agreed(k):
         feed = feeds.get("etl")
         until(lambda: not feed.is_partial, "the first read")
         in_feed = feed.state().causes
-        page = html.unescape(Pages(SimpleNamespace(where="", runnable=str), feeds).render("/etl", {}).html)
+        page = html.unescape(
+            Pages(SimpleNamespace(where="", restart_command="", runnable=str), feeds).render("/etl", {}).html
+        )
     finally:
         feeds.close()
     explained = k.stuck().causes
@@ -139,7 +141,7 @@ def test_the_web_ui_counts_the_causes_that_it_leaves_out(k):
     try:
         feed = feeds.get("etl")
         until(lambda: not feed.is_partial, "the first read")
-        source = SimpleNamespace(where="", runnable=str, planned=lambda _: (), phases=lambda _: {})
+        source = SimpleNamespace(where="", restart_command="", runnable=str, planned=lambda _: (), phases=lambda _: {})
         pages = Pages(source, feeds)
         assert "43 more causes are not shown" in pages.render("/etl", {}).html
         assert "50 more causes are not shown" in pages.render("/etl/pipeline", {}).html

@@ -1,7 +1,9 @@
 """`koncli local run --ui` shows a pipeline from the first pod to the end, and answers questions afterwards."""
 
 import re
+import shlex
 import signal
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,6 +12,7 @@ import pytest
 from koncli.local.display.page import RunSource
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.settings.config import Settings
+from tests.local.control.annotated import annotated
 from tests.local.running import job, konductor
 from tests.ui.serving import expect
 
@@ -117,3 +120,31 @@ def test_the_page_stays_after_a_success_on_an_external_redis(local: Local, page:
     page.close()
     run.signal(signal.SIGINT)
     assert run.finish().code == 0
+
+
+def test_a_failed_chain_shows_its_exit_code_and_the_command_that_starts_it_again(local: Local, page: Page) -> None:
+    load = annotated(job("load", "true"), wait_for="job/fetch")
+    run = local.start(job("fetch", "exit 3", job={"backoffLimit": 0}), load, args=("--ui",))
+    page.goto(run.wait_for("watch the run at ").split()[-1])
+    card = page.locator("article.cause")
+    expect(card.locator("strong")).to_contain_text("exit code 3")
+    expect(page.locator("table.decisive tr").last).to_have_text(re.compile(r"fetch-.*failed \(exit code 3\)"))
+    *start, manifests, option = shlex.split(card.get_by_role("button", name="Copy").get_attribute("data-copy") or "")
+    assert (start, option) == (["cd", str(local.folder), "&&", "koncli", "local", "run"], "--ui")
+    assert "fetch" in Path(manifests).read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    "arguments, expected",
+    [
+        ("local run 'my jobs' --ui", "local run 'my jobs' --ui"),
+        ("--redis-url redis://:hush@db local run .", '--redis-url="${URL_WITH_PASSWORD:?}" local run .'),
+        ("local run . --redis-url=redis://:hush@db", 'local run . --redis-url="${URL_WITH_PASSWORD:?}"'),
+        ("local run -f - --ui", ""),
+        ("local run /dev/fd/63 --ui", ""),
+    ],
+)
+def test_the_command_that_starts_a_run_again_has_no_password_and_needs_no_pipe(monkeypatch, arguments, expected):
+    monkeypatch.setattr(sys, "argv", ["koncli", *shlex.split(arguments)])
+    source = RunSource(Settings.load({"redis_url": "redis://:hush@db"}, {}), Pipeline(), dict, is_embedded=False)
+    assert source.restart_command.partition(" && koncli ")[2] == expected

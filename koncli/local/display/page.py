@@ -1,6 +1,10 @@
 """Serves the web page that shows a local run in the browser, for `koncli local run --ui`."""
 
 import asyncio
+import shlex
+import sys
+from itertools import pairwise
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.commands import url_option
@@ -16,7 +20,7 @@ from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
     import contextlib
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from koncli.ui.uses import How
     from konductor_core.check.pipeline import Pipeline
@@ -46,6 +50,7 @@ class RunSource:
         url = settings.redis_url
         # Commands on the page may show the password of an embedded server: it ends with the run.
         self._url_option = f"--redis-url={url}" if is_embedded else url_option(url)
+        self.restart_command = _restart_command(sys.argv[1:], url)
 
     def connect(self, namespace: str) -> Konductor:
         """Return the connection of a namespace."""
@@ -93,6 +98,23 @@ class RunSource:
     def phases(self, namespace: str) -> dict[str, str]:
         """Return the phases of the Jobs that have ended, by the name that each has as a holder in `namespace`."""
         return {holder_in(namespace, ref.namespace, ref.name): phase for ref, phase in self._ended().items()}
+
+
+def _restart_command(arguments: Sequence[str], url: str) -> str:
+    """Return koncli's own command line, for any folder and without the password of the Redis `url`.
+
+    Return "" if the manifests came from stdin or from a process substitution, since those cannot be read again.
+    """
+    words = []
+    for previous, argument in pairwise(["", *arguments]):
+        _, _, value = argument.rpartition("=")
+        if value in {"-", "-f-"} or value.startswith(("/dev/stdin", "/dev/fd/", "/proc/")):
+            return ""
+        if argument.partition("=")[0] == "--redis-url":
+            words.append(url_option(url))
+        elif previous != "--redis-url":
+            words.append(shlex.quote(argument))
+    return f"cd {shlex.quote(str(Path.cwd()))} && koncli {' '.join(words)}"
 
 
 async def open_page(

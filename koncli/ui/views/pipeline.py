@@ -89,7 +89,7 @@ def view(
     run = content["run"]
     job_of = partial(_job_of, origins, {use.actor for use in planned})
     ended_phases = {job_of(job): phase for job, phase in (phases or {}).items()}
-    is_over = run is not None and _is_over(run, state, ended_phases, job_of)
+    is_over = run is not None and _is_over(content["pipeline"], state, ended_phases, job_of)
     past_uses = set(_past_uses(run, origins, job_of)) if run else set()
     boxes = JobBoxes(state.snapshot.origins, job_of)
 

@@ -16,6 +16,7 @@ from konductor_core.explain.past.critical_path import critical_path
 from konductor_core.explain.past.pipeline import newest_pipeline_run
 from konductor_core.explain.past.runs import runs
 from konductor_core.explain.past.work import WorkSpan, start_of_work, work_of
+from konductor_core.models.failures import command_line
 from konductor_core.values.durations import DAY, SECOND, about, date_time, rfc3339
 
 if TYPE_CHECKING:
@@ -124,31 +125,41 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
 def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
     """Return the template's variables for one run. With `is_whole`, no row is left out."""
-    chain = critical_path(run, state.past, state.graph)
+    pipeline, chain, failed_jobs = critical_path(run, state.past, state.graph)
     work = work_of(run, state.past)
     scale = _scale(run, work, state.graph.now_ms)
+    pipeline_work = work if pipeline is run else {actor: work[actor] for actor in work if actor in pipeline.actors}
+    duration = _scale(pipeline, pipeline_work, state.graph.now_ms)
     activities_of = {**dict.fromkeys(work, ()), **run.actors}  # a pod that only worked gets a row too
     actors = sorted(activities_of, key=lambda actor: start_of_work(activities_of[actor], work.get(actor, ())))
     critical_activities = {link.activity for link in chain}
+    critical_actors = {activity.actor for activity in critical_activities}
     # An activity of the kind `worked` is work itself, and not a wait, a lease or an arrival.
     critical_workers = {activity.actor for activity in critical_activities if activity.kind == "worked"}
     rows = []
     for index, actor in enumerate(actors):
         activities = activities_of[actor]
-        is_shown = is_whole or index < ROWS_SHOWN or not critical_activities.isdisjoint(activities)
+        is_shown = is_whole or index < ROWS_SHOWN or actor in critical_actors
         if is_shown:
             row = _row(actor, activities, scale, critical_activities, state.graph)
             rows.append(_with_work(row, work.get(actor, ()), scale, is_critical=actor in critical_workers))
     return {
-        "started": date_time(scale.start_ms),
-        "taken": about(scale.end_ms - scale.start_ms),
+        "pipeline": pipeline,
+        "started": date_time(duration.start_ms),
+        "taken": about(duration.end_ms - duration.start_ms),
         "scale": scale,
         "chain": chain,
-        "has_pipeline_ended": chain[0].activity.end_ms is not None,  # an unrelated Job may keep the run going
+        "failed_jobs": [(name, _explain_command(name, state.graph)) for name in failed_jobs],
         "rows": rows,
         "more": len(actors) - len(rows),
         "every": f"?{urlencode({'run': run.name, 'all': 1})}",
     }
+
+
+def _explain_command(name: str, graph: WaitGraph) -> str:
+    """Return the command that explains a Job or another actor. A Job without annotations is known only by its kind."""
+    is_job = name in graph.failed_jobs.listed or (name in graph.jobs.values() and not name.startswith("@"))
+    return command_line("koncli", "explain", f"job/{name}" if is_job else name, "-n", graph.namespace)
 
 
 def _scale(run: Run, work: Mapping[str, Sequence[WorkSpan]], now_ms: int) -> Scale:

@@ -26,7 +26,7 @@ from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED
 from konductor_core.values.selectors import selector_in, selects
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from konductor_core.flows.reading.namespace_snapshots import NamespaceSnapshot
 
@@ -195,7 +195,14 @@ class FailedJobs:
 
     def awaited_latches(self, job: FailedJob) -> list[ObjectRef]:
         """Return the latches for which a Job has waited in vain."""
-        latches = [self._latch(wait.target) for wait in job.expired_waits]
+        return self._latches(job.expired_waits)
+
+    def expired_latches(self, pod: str, origin: Origin) -> list[ObjectRef]:
+        """Return the latches for which any one pod has waited in vain."""
+        return self._latches(self._expired_waits(pod, origin))
+
+    def _latches(self, waits: Iterable[PastWait]) -> list[ObjectRef]:
+        latches = [self._latch(wait.target) for wait in waits]
         return [latch for latch in latches if latch]
 
     def is_of_run(self, name: str, run: str) -> bool:

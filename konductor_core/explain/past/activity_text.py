@@ -2,13 +2,16 @@
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.explain.live.awaited_pods import failed_pod_of
 from konductor_core.explain.live.sentences import reason, standing
 from konductor_core.values.durations import about
+from konductor_core.values.results import STOPPED
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.past.activities import Activity
+    from konductor_core.values.results import Result
 
 __all__ = ["activity_text"]
 
@@ -71,13 +74,30 @@ def activity_text(graph: WaitGraph, each: Activity) -> str:
             ending = _LEASE_ENDINGS.get(each.outcome)
             return f"held {name} for {duration}" + (f", {ending}" if ending else "")
         case "worked":
-            return f"has worked {duration}" if is_ongoing else f"worked {duration}"
+            result = graph.origins.of(each.actor).result
+            ending = f", and {_predicate(result)}" if result.is_bad else ""
+            return f"has worked {duration}" if is_ongoing else f"worked {duration}{ending}"
         case "failed":
-            verb = "was superseded" if each.outcome == "superseded" else "failed"
-            return f"{verb} before it arrived at {name}"
+            return _failure_text(graph, each)
         case "started":
             return f"was allowed to start by {name}"
     return f"was done at {name}" if each.outcome == "finished" else f"arrived at {name}"
+
+
+def _failure_text(graph: WaitGraph, failure: Activity) -> str:
+    """Describe the failure of a Job whose pods are not known, of a pod that has not begun, or of a participant."""
+    if failure.ref.kind == "Job":
+        pod = failed_pod_of(graph, failure.ref)
+        return f"failed ({graph.failed_jobs.listed[failure.actor].reason})" + (f": {pod.text}" if pod else "")
+    if failure.ref.kind == "Pod":
+        return f"{_predicate(graph.origins.of(failure.actor).result)} before its app began"
+    verb = "was superseded" if failure.outcome == "superseded" else "failed"
+    return f"{verb} before it arrived at {failure.ref.id}"
+
+
+def _predicate(result: Result) -> str:
+    """Return a bad result as a predicate: `failed (exit code 3)`, `was stopped (Evicted)`."""
+    return f"was {result}" if result.state == STOPPED else str(result)
 
 
 def _ending(wait: Activity) -> str:

@@ -6,6 +6,10 @@ wait. From there it goes to the actor that ended the wait, to that one's last wa
     report   was the last: it arrived at barrier/done
     report   waited 5m for mutex/db, until load released it
     load     waited 20m for barrier/extracted, until extract arrived
+    extract  worked 20m
+
+What decides the end of a failed run is its failure. So its walk follows the unmet waits back to the Job that has
+failed, even if a healthy Job has ended later.
 
 An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod, Job or holder that did it. A *hold* is
 a lock that a run keeps across its Jobs, which are its *steps*. Does no I/O.
@@ -13,12 +17,13 @@ a lock that a run keeps across its Jobs, which are its *steps*. Does no I/O.
 
 from collections import defaultdict
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.explain.live.participants import Absent
 from konductor_core.explain.past.activity_text import activity_text
-from konductor_core.explain.past.pipeline import pipeline_activities
-from konductor_core.explain.past.runs import end_of
+from konductor_core.explain.past.failures import failure_of_pod, failures_of
+from konductor_core.explain.past.pipeline import pipeline_of
+from konductor_core.explain.past.runs import PAUSE, end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.values.durations import SECOND
@@ -33,10 +38,10 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PathStep", "critical_path"]
+__all__ = ["CriticalPath", "PathStep", "critical_path"]
 
 LINKS_MOST: Final = 30
-"""The most steps of a path."""
+"""The most steps of a path, apart from the waits that lead to a failure."""
 LEAST_SHARE: Final = 0.01
 """A wait that took a smaller part of the pipeline's time did not decide its end."""
 
@@ -49,9 +54,20 @@ class PathStep:
     text: str
 
 
-def critical_path(run: Run, past: History, graph: WaitGraph) -> list[PathStep]:
-    """Return the path, from the pipeline's end back to the beginning. It may pass through unrelated Jobs and runs."""
-    return list(_Search(run, past, graph).links())
+class CriticalPath(NamedTuple):
+    """What has decided the end of a run."""
+
+    pipeline: Run
+    """The run without its unrelated Jobs."""
+    steps: list[PathStep]
+    """From the pipeline's end back to the beginning. They may pass through unrelated Jobs and runs."""
+    failed_jobs: list[str]
+    """The Jobs or other actors that have made the run fail, without those that have only waited for them."""
+
+
+def critical_path(run: Run, past: History, graph: WaitGraph) -> CriticalPath:
+    """Return the critical path of a run."""
+    return _Search(run, past, graph).path()
 
 
 class _Search:
@@ -70,50 +86,84 @@ class _Search:
                 self._waits[activity.actor].append(activity)
         self._work = {activity.actor: activity for activity in past.activities if activity.kind == "worked"}
         self._holds = past.holds
-        self._pipeline = pipeline_activities(run, past, graph)
-        start_ms = min(activity.start_ms for activity in self._pipeline)
-        end_ms = max(self._end_or_now(end_of(activity)) for activity in self._pipeline)
-        self._min_wait_ms = LEAST_SHARE * (end_ms - start_ms)
+        self._pipeline = pipeline = pipeline_of(run, past, graph)
+        self._failures = failures_of(pipeline, past, graph)
+        self._min_wait_ms = LEAST_SHARE * (self._end_or_now(pipeline.end_ms) - pipeline.start_ms)
 
     def _end_or_now(self, end_ms: int | None) -> int:
         return self._now_ms if end_ms is None else end_ms
 
-    def links(self) -> Iterator[PathStep]:
-        """Yield the steps of the path, until an activity has no predecessor or repeats."""
-        seen: set[int] = set()
-        activity: Activity | None = self._start()
-        while activity and id(activity) not in seen and len(seen) < LINKS_MOST:
-            seen.add(id(activity))
+    def path(self) -> CriticalPath:
+        """Return the longest path that has a failure, or else the path from the pipeline's last activity."""
+        culprits, _, farthest = self._failures
+        last = self._start()
+        walks = [self._walk(start) for start in (farthest, last) if start]
+        activities = max(walks, key=lambda walk: (any(activity in culprits for activity in walk), len(walk)))
+        steps = [PathStep(activity, activity_text(self._graph, activity)) for activity in activities]
+        if activities[0] == last and last.kind != "waited" and last.end_ms is not None:
+            steps[0] = PathStep(last, f"was the last: it {steps[0].text}")
+        return CriticalPath(self._pipeline, steps, [*dict.fromkeys(culprits.values())])
+
+    def _walk(self, start: Activity) -> list[Activity]:
+        """Return an activity and its predecessors, until one has none or repeats."""
+        self._objects_on_path.clear()
+        walk: list[Activity] = []
+        activity: Activity | None = start
+        while activity and activity not in walk:
+            walk.append(activity)
             self._objects_on_path.add(activity.ref)
-            was_last = len(seen) == 1 and activity.kind != "waited" and activity.end_ms is not None
-            text = activity_text(self._graph, activity)
-            yield PathStep(activity, f"was the last: it {text}" if was_last else text)
-            activity = self._predecessor(activity)
+            reason = self._failures.reasons.get(activity)
+            activity = reason or (self._predecessor(activity) if len(walk) < LINKS_MOST else None)
+        return walk
 
     def _predecessor(self, activity: Activity) -> Activity | None:
         """Return the wait or work that decided when an activity ended, or None at the beginning."""
+        if activity.kind in {"arrived", "failed"} and activity.is_at_latch:
+            return self._last_step(activity.actor, activity.start_ms)
         if activity.kind != "waited":
-            return self._last_wait(activity.actor, self._latest_end_ms(activity))
+            return self._last_wait(activity.actor, self._latest_end_ms(activity)) or self._earlier_try(activity)
         if activity.is_condition and activity.ref.kind not in set(Kind):
             return self._of_workload(activity)
         if activity.end_ms is None:
             return self._last_wait(self._blocker(activity), self._now_ms)
         if activity.cause is None:
             return None
-        # Go to the actor that has ended the wait: to its work, unless it has waited again since that began.
-        actor = activity.cause.actor or self._opener(activity)
-        at_ms = activity.cause.at_ms
+        return self._last_step(activity.cause.actor or self._opener(activity), activity.cause.at_ms)
+
+    def _last_step(self, actor: str, at_ms: int) -> Activity | None:
+        """Return the work of an actor up to a moment, or its last wait if it has waited since that work began."""
         wait = self._last_wait(actor, at_ms)
         work = self._work.get(actor)
-        is_working = work and work.start_ms < at_ms and not (wait and wait.start_ms > work.start_ms)
+        is_working = work and work.start_ms <= at_ms and not (wait and wait.start_ms > work.start_ms)
         return work if is_working else wait
+
+    def _earlier_try(self, activity: Activity) -> Activity | None:
+        """Return the failure after which a Job has created the pod of an activity. A rerun deletes the old pods."""
+        pods = self._graph.origins.pods
+        retry = pods.get(activity.actor)
+        if retry is None or retry.kind != "Job":
+            return None
+        failed_pods = []
+        for pod, origin in pods.items():
+            is_same_work = (origin.work, origin.run) == (retry.work, retry.run) and pod != activity.actor
+            has_failed_before = (
+                origin.result.is_bad and self._run.start_ms - PAUSE <= origin.ended_ms <= retry.created_ms
+            )
+            if is_same_work and has_failed_before and not origin.gone_ms:
+                failed_pods.append(pod)
+        if not failed_pods:
+            return None
+        pod = max(failed_pods, key=lambda pod: pods[pod].ended_ms)
+        own_activities = [activity for activity in self._activities if activity.actor == pod]
+        return failure_of_pod(self._graph.namespace, pod, pods[pod], own_activities)
 
     def _start(self) -> Activity:
         """Return what the pipeline did last. Before its end, return its longest wait, else a lease or work."""
-        if ongoing := [activity for activity in self._pipeline if end_of(activity) is None]:
+        pipeline = of_jobs(self._pipeline.activities, self._graph.origins)
+        if ongoing := [activity for activity in pipeline if end_of(activity) is None]:
             return min(ongoing, key=lambda activity: (activity.kind != "waited", activity.start_ms))
         # Leave out holds: a hold ends after its last Job, so the path would always start there instead of at that Job.
-        activities = [activity for activity in self._pipeline if activity.actor not in self._holds] or self._pipeline
+        activities = [activity for activity in pipeline if activity.actor not in self._holds] or pipeline
         last_actor = max(activities, key=lambda activity: (self._latest_end_ms(activity), activity.start_ms)).actor
 
         def lateness(activity: Activity) -> tuple[int, bool, int]:

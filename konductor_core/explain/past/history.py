@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
 from konductor_core.explain.past.stage_work import work_of_stages
-from konductor_core.explain.past.wait_for import waits_for_conditions
+from konductor_core.explain.past.wait_for import expired_latch_waits, waits_for_conditions
 from konductor_core.values.programs import host_of, program_of
 
 if TYPE_CHECKING:
@@ -78,6 +78,8 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     recorded = [activity for replay in replays for activity in replay.activities]
     recorded += waits_for_conditions(graph)
     pod_of = partial(_pod_of, _pods_by_holder(replays, graph))
+    waits = {(pod_of(activity.actor), activity.ref) for activity in recorded if activity.kind == "waited"}
+    recorded += expired_latch_waits(graph, waits)
     recorded += list(work_of_stages(graph, recorded, pod_of))
 
     resolver = _ActorResolver(recorded, pod_of, graph)

@@ -14,10 +14,8 @@ An *activity* is a wait, a lease, an arrival or work, and its *actor* is the pod
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.conditions.evaluate import references
-from konductor_core.explain.past.runs import end_of, of_jobs
-from konductor_core.explain.past.wait_for import job_of, ref_of
-from konductor_core.models.gate import GateStatus
+from konductor_core.explain.past.runs import end_of, of_jobs, part_of
+from konductor_core.explain.past.wait_for import job_of, ref_of, targets_of
 from konductor_core.values.identity import Kind
 from konductor_core.values.selectors import is_selector
 
@@ -30,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["newest_pipeline_run", "pipeline_activities"]
+__all__ = ["newest_pipeline_run", "pipeline_of"]
 
 _LINKING_KINDS: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.ONCE})
 
@@ -47,9 +45,10 @@ _UNKNOWN: Final = _Node("unknown", "")
 """Stands for whatever has ended a wait if nothing records that, as with a Service, or a gate that a script opens."""
 
 
-def pipeline_activities(run: Run, past: History, graph: WaitGraph) -> Sequence[Activity]:
-    """Return the activities of the Jobs that form a run's pipeline; those of all Jobs if none depends on another."""
-    return _linked_activities(run, past, graph) or of_jobs(run.activities, past.origins)
+def pipeline_of(run: Run, past: History, graph: WaitGraph) -> Run:
+    """Return the part of a run that the Jobs of its pipeline form, or the run itself if no Job depends on another."""
+    activities = _linked_activities(run, past, graph)
+    return part_of(run, activities, past.origins) if activities else run
 
 
 def newest_pipeline_run(runs: Sequence[Run], past: History, graph: WaitGraph) -> Run:
@@ -146,9 +145,7 @@ class _Links:
 
     def _sources(self, ref: ObjectRef) -> list[_Node]:
         """Return the nodes that can end a wait for an object. Those of a gate are in its conditions."""
-        gate = self._graph.statuses.get(ref.parent)
-        targets = references(gate.spec, ref.namespace) if isinstance(gate, GateStatus) else (ref,)
-        return [self._source(target) for target in targets] or [_UNKNOWN]
+        return [self._source(target) for target in targets_of(self._graph, ref)] or [_UNKNOWN]
 
     def _source(self, ref: ObjectRef) -> _Node:
         if ref.namespace != self._graph.namespace:

@@ -10,7 +10,7 @@ two methods:
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Final
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.history import History
     from konductor_core.values.origins import Origins
 
-__all__ = ["PAUSE", "Run", "end_of", "of_jobs", "runs"]
+__all__ = ["PAUSE", "Run", "end_of", "of_jobs", "part_of", "runs"]
 
 PAUSE: Final = 5 * MINUTE
 """A run without a key ends when nothing was waited for and nothing was held for longer than this."""
@@ -89,6 +89,12 @@ def of_jobs(found: Sequence[Activity], origins: Origins) -> Sequence[Activity]:
         for activity in found
         if activity.is_at_latch or activity.is_condition or origins.of(activity.actor).kind != "Deployment"
     ] or found
+
+
+def part_of(run: Run, activities: Sequence[Activity], origins: Origins) -> Run:
+    """Return a run with only some of its activities, and with their start and end."""
+    ordered = sorted(activities, key=lambda activity: activity.start_ms)
+    return replace(_run("", ordered, origins), name=run.name, is_keyed=run.is_keyed)
 
 
 def _key_of(activity: Activity) -> str:

@@ -34,11 +34,12 @@ def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konduct
     assert moments(transform, "opened")[0] <= min(moments(load, "granted"))
     assert len(moments(load, "granted")) == len(moments(load, "released")) == 2
     assert k.semaphore("load-concurrency").status().in_use == 0
-    last, loaded, worked, transformed = decided(k)
+    last, loaded, worked, transformed, extracted = decided(k)
     assert re.fullmatch(r"load-\w+ was the last: it held semaphore/load-concurrency for .*", last)
     assert re.fullmatch(r"load-\w+ waited \w+ for barrier/transform-complete, until transform-.* arrived", loaded)
     assert re.fullmatch(r"transform-.* worked [\w.]+", worked)
     assert re.fullmatch(r"transform-.* waited \w+ for barrier/extract-complete, until extract-\w+ arrived", transformed)
+    assert re.fullmatch(r"extract-\w+ worked [\w.]+", extracted)
 
 
 def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) -> None:

@@ -31,7 +31,7 @@ class Remedy(Model):
     is_giving_up: bool = field(default=False, metadata=internal())
     """True if the work cannot run again, so that only its waiters are left to end."""
     is_rerun: bool = field(default=False, metadata=internal())
-    """True if the command alone starts failed work again."""
+    """True if the command alone starts failed work again. In a local run, only the runner knows that command."""
     alternative: str = field(default="", metadata=internal())
     """A clause about a later remedy, for the short form of a cause, which leaves that remedy out."""
 
@@ -89,7 +89,7 @@ def for_local_run(remedies: Iterable[Remedy]) -> Iterator[Remedy]:
     """
     for remedy in remedies:
         if remedy.is_rerun:
-            yield Remedy("once the cause is fixed, start the local run again")
+            yield Remedy("once the cause is fixed, end the local run, and start it again", is_rerun=True)
         elif not remedy.command.startswith(("kubectl ", "koncli rerun ")):
             yield remedy
         elif remedy.type not in {"logs", "inspect"}:

@@ -45,7 +45,7 @@ class Night:
         self.kubernetes = Kubernetes(world, self._replicas.api_changed)
         self._feed = None
         self._earlier_events = []
-        source = SimpleNamespace(where="", runnable=str, planned=lambda _: (), phases=lambda _: {})
+        source = SimpleNamespace(where="", restart_command="", runnable=str, planned=lambda _: (), phases=lambda _: {})
         self._pages = Pages(source, SimpleNamespace(get=lambda _: self._feed))
 
     async def install(self, *chains):
@@ -199,6 +199,7 @@ class Night:
         await self.until(lambda: broken_job in outcomes)
         if chain.broken == chain.stages[-1]:  # nothing waits for it
             assert self.causes() == [], chain
+            assert not (complaints := chain.path_complaints(self.pipeline_page())), (complaints, chain)
             about_job = str(explain(self.snapshot(), f"job/{broken_job}").to_dict())
             assert f"logs pod/{first_pod} -c main" in about_job, chain
             assert f"koncli rerun job/{broken_job}" in about_job, chain
@@ -207,7 +208,9 @@ class Night:
         # Judge while the later stages wait, and again each time that a pod of theirs has given up.
         while True:
             assert not (complaints := chain.complaints(self.causes(), first_pod)), (complaints, chain, outcomes)
-            assert not (complaints := chain.graph_complaints(self.pipeline_page())), (complaints, chain, outcomes)
+            page = self.pipeline_page()
+            complaints = chain.graph_complaints(page) + chain.path_complaints(page)
+            assert not complaints, (complaints, chain, outcomes)
             connected_boxes = self.connected_boxes(chain.culprit()) | self.connected_boxes(broken_job)
             assert any(box.startswith(chain.job_name(chain.stages[-1])) for box in connected_boxes), (chain, outcomes)
             about_last_job = explain(self.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()

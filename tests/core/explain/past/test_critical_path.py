@@ -40,7 +40,7 @@ def runs_and_path(pods, *objects, statuses=()):
     graph = WaitGraph(NamespaceSnapshot("etl", tuple(statuses), WaitNotes(now_ms=NOW), origins=pods))
     past = history(dict(objects), graph)
     all_runs = runs(past)
-    return all_runs, [f"{step.activity.actor} {step.text}" for step in critical_path(all_runs[0], past, graph)]
+    return all_runs, [f"{step.activity.actor} {step.text}" for step in critical_path(all_runs[0], past, graph).steps]
 
 
 def path(pods, *objects, statuses=()):

@@ -21,7 +21,7 @@ from tests.support.snapshots import MINUTE, barrier, lease, mutex, permits, wait
 
 
 def sentences(run: Run, found: tuple[History, WaitGraph]) -> list[str]:
-    return [f"{link.activity.actor} {link.text}" for link in critical_path(run, *found)]
+    return [f"{link.activity.actor} {link.text}" for link in critical_path(run, *found).steps]
 
 
 # ------------------------------------------------------------------------- activities
@@ -243,7 +243,7 @@ def test_a_job_that_waits_for_a_later_barrier_is_not_taken_for_one_that_is_missi
         ]
     )
     (run,) = runs(found[0])
-    assert [link.activity.actor for link in critical_path(run, *found)] == ["load-a-x9z4q", "transform-7bx2k"]
+    assert [link.activity.actor for link in critical_path(run, *found).steps] == ["load-a-x9z4q", "transform-7bx2k"]
 
 
 def test_a_short_wait_decides_nothing() -> None:
@@ -275,7 +275,7 @@ def test_no_history_is_too_strange(written: dict[str, list[Event]]) -> None:
     )
     assert all(each.end_ms is None or each.start_ms <= each.end_ms for each in found[0].activities)
     for run in runs(found[0]):
-        assert critical_path(run, *found)
+        assert critical_path(run, *found).steps
     for name, events in written.items():
         load(ObjectRef.parse(name, "etl"), events, found[1])
 
@@ -292,7 +292,7 @@ def test_the_path_of_a_late_run_has_the_wait_of_its_hold():
         now=[mutex("m", holds=(record,))],
     )
     run = next(run for run in runs(found) if run.name == "v2")
-    assert [step.text for step in critical_path(run, found, graph)] == [
+    assert [step.text for step in critical_path(run, found, graph).steps] == [
         "was the last: it arrived at barrier/tested/v2",
         "waited 1m8s for barrier/deployed/v2, until deploy arrived",
         "waited 1m for mutex/m, until barrier/tested/v1 released it",
