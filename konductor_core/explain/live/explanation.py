@@ -376,6 +376,9 @@ class _Subject:
         graph = self.graph
         pods = [pod for pod in graph.origins.pods if graph.origins.is_called(pod, what)]
         newest = max(pods, key=lambda pod: graph.origins.of(pod).created_ms, default="")
+        if not pods and (listed_job := graph.failed_jobs.get(what)):  # it has no annotations, and so no origins
+            self.chain.note(failed_job(graph, listed_job), what)
+            self.failed.append(listed_job)
         for victim in graph.failed_jobs.victims():
             if victim.pod == newest:
                 self.chain.note(failed_job(graph, victim), what)

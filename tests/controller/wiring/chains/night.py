@@ -213,6 +213,8 @@ class Night:
             assert not complaints, (complaints, chain, outcomes)
             connected_boxes = self.connected_boxes(chain.culprit()) | self.connected_boxes(broken_job)
             assert any(box.startswith(chain.job_name(chain.stages[-1])) for box in connected_boxes), (chain, outcomes)
+            about_culprit = str(explain(self.snapshot(), f"job/{broken_job}").to_dict())  # the page offers this command
+            assert f"code {EXIT_CODE}" in about_culprit, (about_culprit, chain, outcomes)
             about_last_job = explain(self.snapshot(), f"job/{chain.job_name(chain.stages[-1])}").to_dict()
             assert chain.complaints(about_last_job["causes"], first_pod) == [], (chain, outcomes)
             failed_jobs = {job for job, outcome in outcomes.items() if outcome == "Failed"}
