@@ -17,8 +17,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.controller.datastore.store import BUSY_KEYS
 from konductor_core.controller.objects.gate_verdicts import verdict_scope
+from konductor_core.controller.objects.key_reader import KeyReader, seconds_to_next_change
 from konductor_core.controller.objects.projection import Problem, project, project_absent
 from konductor_core.controller.watches.cluster_cache import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
@@ -56,8 +56,6 @@ log = logging.getLogger(__name__)
 
 CLI: Final = "cli"
 """The owner that Redis records for an object that no resource defines."""
-EXPIRY_MARGIN: Final = 0.02
-"""Seconds to wait beyond the time at which an object changes by itself, so that the change has surely happened."""
 UNWATCHED: Final = 1.0
 """Seconds between two reads of a resource whose kind is not watched yet."""
 
@@ -98,8 +96,7 @@ class Reconciler:
         """Restores a namespace if Redis has lost it. Awaited before a missing object is created anew."""
         self._observe = observe
         """Called with every snapshot, and with None for an object that is gone."""
-        self._observe_keys = observe_keys
-        """Called with the keys that were read of a keyed object."""
+        self._keys = KeyReader(store, observe, observe_keys)
         self._problem = problem
         """Returns what prevents an object from working although its spec is valid, or None."""
         self._eviction = eviction
@@ -112,8 +109,6 @@ class Reconciler:
         self._obsolete_mirrors = obsolete_mirrors
         self._unwatched: set[ObjectRef] = set()
         """The resources that were in the cache before their kind was watched."""
-        self._observed_keys: dict[ObjectRef, tuple[set[ObjectRef], int]] = {}
-        """For each keyed object: its keys that `observe` has seen, and how many busy keys the last read skipped."""
 
     async def reconcile(self, key: ObjectRef) -> float | None:
         """Reconcile an object and its resource. Return the seconds until that is due again by itself, or None.
@@ -153,13 +148,7 @@ class Reconciler:
         """If an object has no resource, tell `observe` that the object and its keys are gone."""
         if self._cache.resource(key) is None:
             self._observe(key, None)
-            self._forget_keys(key)
-
-    def _forget_keys(self, key: ObjectRef) -> None:
-        """Tell `observe` that all keys are gone that it has seen of an object."""
-        observed_refs, _skip = self._observed_keys.pop(key, (set(), 0))
-        for ref in observed_refs:
-            self._observe(ref, None)
+            self._keys.forget(key)
 
     async def _reconcile_resource(self, resource: Resource) -> float | None:
         """Apply the spec of a resource that owns its object, and update its status."""
@@ -215,11 +204,11 @@ class Reconciler:
         key = resource.key
         keys = None
         if status is not None and status.spec.keyed:
-            keys = await self._read_keys(status)
+            keys = await self._keys.read(status)
             if not keys.total and await self._store.read_summary(key) is None:
                 return 0.0  # Redis has just lost the object, and the restore needs the keys in the last status
         else:
-            self._forget_keys(key)  # the object may have replaced a keyed one
+            self._keys.forget(key)  # the object may have replaced a keyed one
         self._observe(key, _with_phase_of_newest_run(keys, status))
         if status is None:
             await self._project(resource, None, None, problem)
@@ -234,7 +223,7 @@ class Reconciler:
 
         await self._project(resource, status, keys, problem)
         await self._store.run(self._hold_times.follow(status))  # for the metric of how long leases were held
-        return 0.0 if page.is_full else _seconds_to_next_change(status, keys)
+        return 0.0 if page.is_full else seconds_to_next_change(status, keys)
 
     async def _project(
         self, resource: Resource, status: Status | None, keys: KeysStatus | None, problem: Problem | None
@@ -270,31 +259,6 @@ class Reconciler:
             # Record for which conditions and cluster the gate's verdict holds, in case it is restored from here.
             new_status |= verdict_scope(status.spec, resource.key.namespace, self._cache.installation)
         return new_status
-
-    async def _read_keys(self, status: Status) -> KeysStatus:
-        """Read and return the keys that a keyed object's status lists, and pass each key's snapshot to `observe`.
-
-        If more than `BUSY_KEYS` keys are busy, each call also reads a further page of them for `observe`, in rotation.
-        """
-        keys = await self._store.keys(status.ref)
-        snapshots = {snapshot.ref: snapshot for snapshot in keys.statuses}
-        observed_refs, skip = self._observed_keys.get(status.ref, (set(), 0))
-        if keys.busy > BUSY_KEYS:
-            # Read the next page. After the last one comes the second, since the first is read every time.
-            skip = skip + BUSY_KEYS if skip + BUSY_KEYS < keys.busy else BUSY_KEYS
-            page = await self._store.keys(status.ref, skip)
-            snapshots |= {snapshot.ref: snapshot for snapshot in page.statuses}
-        else:
-            # All busy keys were read, so a key that is missing now is idle or gone.
-            for ref in observed_refs - snapshots.keys():
-                self._observe(ref, None)
-            observed_refs = set()
-            skip = 0
-        for ref, snapshot in snapshots.items():
-            self._observe(ref, snapshot)
-        self._observed_keys[status.ref] = observed_refs | snapshots.keys(), skip
-        self._observe_keys(status.ref, replace(keys, statuses=tuple(snapshots.values())))
-        return keys
 
     # ------------------------------------------------------------------------------------------------- mirrors
 
@@ -436,14 +400,6 @@ class Reconciler:
 
 
 _UNKNOWN_PROBLEM: Final = Problem("Unknown", "The object is absent.")
-
-
-def _seconds_to_next_change(status: Status, keys: KeysStatus | None) -> float | None:
-    """Return the seconds until an object will have changed by itself, as when a lease expires. None for never."""
-    next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
-    if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
-        next_change_ms = status.next_change_ms  # no key will change, but the pause of the whole object may end
-    return None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
 
 
 def _with_phase_of_newest_run(keys: KeysStatus | None, status: Status | None) -> Status | None:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.controller.datastore import store
-from konductor_core.controller.objects import reconcile
+from konductor_core.controller.objects import key_reader
 from konductor_core.controller.objects.recovered_state import recover_keyed
 from konductor_core.errors import AlreadyDone, LeaseLost, NotFound, WouldBlock
 from konductor_core.models import MutexSpec
@@ -94,7 +94,7 @@ async def test_listed_keys_are_restored_with_their_holders(any_server: Server, c
 async def test_an_object_with_unlisted_holders_grants_nothing_until_their_leases_have_ended(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in (store, reconcile):
+    for module in (store, key_reader):
         monkeypatch.setattr(module, "BUSY_KEYS", 1)
     monkeypatch.setattr(store, "LATEST_KEYS", 1)
     async with Stage(any_server.url) as stage, stage.controller():

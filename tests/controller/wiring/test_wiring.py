@@ -5,7 +5,7 @@ import pytest
 from konductor_core import LeaseLost
 from konductor_core.controller.datastore import store
 from konductor_core.controller.installation import claim
-from konductor_core.controller.objects import reconcile
+from konductor_core.controller.objects import key_reader
 from konductor_core.controller.pods.arrivals import counting
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
@@ -67,7 +67,7 @@ async def test_each_pod_that_loses_the_lease_of_its_key_is_deleted(world):
 
 
 async def test_ended_pods_lose_their_keys_also_if_one_read_is_too_short_for_all_keys(world, monkeypatch):
-    for module in (store, reconcile):
+    for module in (store, key_reader):
         monkeypatch.setattr(module, "BUSY_KEYS", 2)
     monkeypatch.setattr(store, "LATEST_KEYS", 0)
     replica = await Replica(world).lead()
