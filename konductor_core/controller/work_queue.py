@@ -10,7 +10,8 @@ import heapq
 import logging
 from collections import Counter, OrderedDict, deque
 from collections.abc import Hashable
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
@@ -20,11 +21,11 @@ from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import ApiUnavailable
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Iterator
 
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["MAX_RETRY_SECONDS", "WorkQueue", "object_queue"]
+__all__ = ["MAX_RETRY_SECONDS", "WorkQueue", "collected_queues", "object_queue"]
 
 log = logging.getLogger(__name__)
 
@@ -35,6 +36,7 @@ WORK_TIMEOUT_SECONDS: Final = 60.0
 """After this time, a call of `work` is cancelled and counts as failed."""
 CROWDED_KEY_COUNT: Final = 1_000
 """With this many due keys, a namespace is *crowded*: see `WorkQueue.is_crowded`."""
+_COLLECTED: Final[ContextVar[list[WorkQueue[Any]] | None]] = ContextVar("queues", default=None)
 
 
 @dataclass(slots=True)
@@ -104,6 +106,8 @@ class WorkQueue[K: Hashable]:
         self._logged_outage = ""
         self._progressed_at: float | None = None
         """When the last call ended, or else when `run` began. None while `run` is not running."""
+        if (queues := _COLLECTED.get()) is not None:
+            queues.append(self)
 
     def add(self, key: K, delay: float = 0.0) -> None:
         """Make a key due after `delay` seconds, unless it is due earlier."""
@@ -144,6 +148,15 @@ class WorkQueue[K: Hashable]:
                 entries.append(entry)
         heapq.heapify(entries)
         self._heap = entries
+
+    def flush(self) -> bool:
+        """Let the keys start now that only wait for their backoff. Return whether any work is due or running."""
+        now = asyncio.get_running_loop().time()
+        wanted_keys = [key for key, (_due_at, wanted_at) in self._due.items() if wanted_at <= now]
+        for key in self._backoffs.keys() & wanted_keys:
+            self._backoffs[key].interval = 0.0
+            self.add(key)
+        return bool(wanted_keys or self._running)
 
     def backlog(self) -> int:
         """Return the number of keys that are due, queued with low priority, or being worked on."""
@@ -326,6 +339,14 @@ class WorkQueue[K: Hashable]:
             else:
                 log.warning("%s: %s; retrying in %.1f s", key, error, delay)
         return delay
+
+
+@contextmanager
+def collected_queues() -> Iterator[list[WorkQueue[Any]]]:
+    """Yield a list that gets each queue that is created in the block. A local run flushes them before it exits."""
+    queues: list[WorkQueue[Any]] = []
+    with _COLLECTED.set(queues):
+        yield queues
 
 
 def object_queue(work: Callable[[ObjectRef], Awaitable[float | None]], **options: Any) -> WorkQueue[ObjectRef]:  # noqa: ANN401

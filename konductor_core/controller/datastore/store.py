@@ -73,10 +73,14 @@ POLL_INTERVAL: Final = 30.0
 class RedisStore:
     """Runs flows against Redis. `system` is the controller's own namespace.
 
-    Every method raises `Unavailable` if Redis does not answer. `nudges` reconnects instead.
+    Every method raises `Unavailable` if Redis does not answer. `nudges` reconnects instead. With `namespaces`, it
+    follows only those, so that a user of Redis without the controller's rights can subscribe.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    namespaces: Collection[str] = ()
+
+    def __init__(self, settings: Settings, namespaces: Collection[str] = ()) -> None:
+        self.namespaces = namespaces
         self.driver = AsyncDriver(settings)
         self.system = settings.namespace
         self._is_cluster = settings.redis.topology == "cluster"
@@ -159,13 +163,17 @@ class RedisStore:
         """Return the time of the server that has this namespace, by default the controller's own."""
         return await self.run(dirty_set.now_ms(namespace or self.system))
 
+    async def is_marked(self, namespace: str) -> bool:
+        """Return whether a namespace has its marker key. It lacks the key from a loss of data until its restore."""
+        return await self.run(namespace_markers.is_marked(namespace))
+
     async def are_marked(self, namespaces: Collection[str]) -> bool:
         """Return whether all these namespaces have their marker key, which shows that Redis has not lost their data.
 
         Redis Cluster takes one call for each namespace.
         """
         if self._is_cluster:
-            return all([await self.run(namespace_markers.is_marked(namespace)) for namespace in namespaces])
+            return all([await self.is_marked(namespace) for namespace in namespaces])
         return not namespaces or await self.run(namespace_markers.are_marked(namespaces))
 
     async def has_awaited(self, namespaces: Collection[str]) -> bool:
@@ -220,14 +228,15 @@ class RedisStore:
 
     async def _subscription(self) -> AsyncIterator[ObjectRef | None]:
         """Yield None once subscribed, then the object of each message. Raises `OSError`, `RedisError`."""
-        channel = layout.nudge(SYSTEM_NAMESPACE)
+        channels = [layout.nudge(namespace) for namespace in self.namespaces]
+        channel = channels[0] if channels else layout.nudge(SYSTEM_NAMESPACE)
         server = await self.driver.servers.owner(channel)
         connection: AsyncConnection | None = None
         received_count = 0
         try:
             connection = await server.pool.borrow_for_wait(inf, shared=True)
             master_identity = server.pool.master_identity
-            await connection.send(("PSUBSCRIBE", layout.ALL_NUDGES))
+            await connection.send(("SUBSCRIBE", *channels) if channels else ("PSUBSCRIBE", layout.ALL_NUDGES))
             while True:
                 try:
                     reply = await connection.read(PROBE_INTERVAL)
@@ -240,11 +249,11 @@ class RedisStore:
                 received_count += 1
                 if received_count % MESSAGES_IN_TURN == 0:
                     await asyncio.sleep(0)  # reading buffered messages never yields, and other tasks need their turn
-                message_type, _, message_channel, *data = reply
-                if message_type == "psubscribe":
+                message_type, *_, message_channel, text = reply
+                if message_type in {"psubscribe", "subscribe"}:
                     yield None
-                elif message_type == "pmessage":
-                    ref = _parsed(data[0], layout.namespace_of(message_channel))
+                elif message_type in {"pmessage", "message"}:
+                    ref = _parsed(text, layout.namespace_of(message_channel))
                     if ref:
                         yield ref
         except RedisError, OSError:

@@ -85,6 +85,8 @@ class ObservedStateReader:
             api, cache.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed
         )
         self.event_handlers: list[Callable[[ObjectRef], None]] = []
+        self.substitute: Callable[[ObjectRef], ObservedState | None] = lambda _: None
+        """Returns a state to use in place of an object's own. A local run has one for the objects that it lacks."""
         cache.pods.event_handlers.append(self._pod_changed)
         cache.namespaces.event_handlers.append(self._namespace_changed)
 
@@ -139,7 +141,9 @@ class ObservedStateReader:
         """
         observed_states = {}
         for target in targets:
-            observed_state = await self._observed_state(target, home, fresh=fresh, may_lack_redis=may_lack_redis)
+            observed_state = self.substitute(target)
+            if observed_state is None:
+                observed_state = await self._observed_state(target, home, fresh=fresh, may_lack_redis=may_lack_redis)
             if observed_state is not None:
                 observed_states[target] = observed_state
         return observed_states

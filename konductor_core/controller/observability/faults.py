@@ -34,7 +34,7 @@ LONGEST_RESTART: Final = 30.0
 class ErrorReporter:
     """Reports errors in namespaces. All are counted in a metric, and each new one is logged and gets an Event."""
 
-    def __init__(self, recorder: EventRecorder, metrics: Metrics) -> None:
+    def __init__(self, recorder: EventRecorder, metrics: Metrics | None) -> None:
         self._recorder = recorder
         self._metrics = metrics
         self._last_messages: dict[tuple[str, str], str] = {}
@@ -52,7 +52,8 @@ class ErrorReporter:
         except Unavailable, ApiUnavailable:
             raise
         except Exception as error:  # noqa: BLE001 - of any kind, since users write what is read here
-            self._metrics.namespace_failures.labels(namespace).inc()
+            if self._metrics:
+                self._metrics.namespace_failures.labels(namespace).inc()
             await self._report(namespace, purpose, error)
         else:
             self._last_messages.pop((namespace, purpose), None)

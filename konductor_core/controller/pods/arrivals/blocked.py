@@ -29,7 +29,9 @@ __all__ = ["BlockedLatches"]
 class BlockedLatches:
     """The set of barriers, wait groups and keys that cannot open. It keeps their metric and Events up to date."""
 
-    def __init__(self, cache: ClusterCache, store: RedisStore, recorder: EventRecorder, metrics: Metrics) -> None:
+    def __init__(
+        self, cache: ClusterCache, store: RedisStore, recorder: EventRecorder, metrics: Metrics | None
+    ) -> None:
         self._cache = cache
         self._store = store
         self._recorder = recorder
@@ -74,6 +76,8 @@ class BlockedLatches:
 
     def _update_metric(self, ref: ObjectRef) -> None:
         """Update the metric of an object, which is the sum over all its keys."""
+        if self._metrics is None:
+            return
         labels = str(ref.kind), ref.namespace, ref.name
         if total := sum(count for target, count in self._missing_arrivals.items() if target.parent == ref):
             self._metrics.failed_arrivals.labels(*labels).set(total)

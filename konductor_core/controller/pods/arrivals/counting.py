@@ -46,10 +46,14 @@ from konductor_core.values.participants import Participant
 from konductor_core.values.similar import kind_advice
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.events import EventRecorder
     from konductor_core.controller.pods.arrivals.blocked import BlockedLatches
     from konductor_core.controller.pods.arrivals.epochs import EpochStart
+    from konductor_core.flows.opening.barriers import Arrived
+    from konductor_core.flows.opening.waitgroups import Counted
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
     from konductor_core.rules.arrivals.attempts import ArrivalTarget, Attempt
@@ -85,6 +89,10 @@ class ArrivalReporter:
         self._store = store
         self._recorder = recorder
         self._blocked = blocked
+        self.is_local = False
+        """True in a local run, which lists failures without delay, and without advice that needs a cluster."""
+        self.on_arrival: Callable[[ObjectRef, Attempt, Arrived | Counted], None] = lambda *_: None
+        """Called with the place, the pod and Redis' answer after each arrival."""
         self._epochs = EpochCache(api, store)
         self._queue = object_queue(self._serve_place, workers=8, spacing=0.02, longest_spacing=0.1)
         self._crowded_namespaces: set[str] = set()
@@ -295,7 +303,7 @@ class ArrivalReporter:
 
         # 4. List who is at work and who has failed, unless the last list is too recent.
         now = asyncio.get_running_loop().time()
-        if place in self._listed_at:
+        if place in self._listed_at and not self.is_local:
             pause = self._listed_at[place] + LIST_SPACING_S - now
             if pause > 0:
                 return pause
@@ -321,6 +329,7 @@ class ArrivalReporter:
             epoch_id,
             is_gang_queued=place_roster.is_gang_queued,
             began_ms=place_roster.began_ms,
+            is_local=self.is_local,
         )
         return await self._store.run(flow) or 0
 
@@ -445,6 +454,7 @@ class ArrivalReporter:
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._recorder.emit(subject, subject_uid, "NotCounted", text)
             return
+        self.on_arrival(place, pod, arrival)
         # Only an arrival that this call has counted is logged, and reported if the object has failed.
         if not arrival.counted:
             return

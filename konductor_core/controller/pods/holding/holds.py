@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows import holds
-from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
@@ -25,6 +24,8 @@ from konductor_core.rules.lifecycle.decisions import keeps_hold
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.controller.datastore.store import RedisStore
     from konductor_core.controller.observability.faults import ErrorReporter
     from konductor_core.controller.pods.arrivals.attempt_cache import AttemptCache
@@ -70,6 +71,8 @@ class HoldManager:
         """The loop time of each hold's next renewal, by namespace and holder name. A hold that is missing is due."""
         self._ended_by: defaultdict[ObjectRef, set[tuple[str, str]]] = defaultdict(set)
         """For each Job or barrier, the namespace and holder name of the holds that it ends."""
+        self.is_own: Callable[[TendedHold], bool] = lambda _: True
+        """Returns whether a hold is this controller's. A local run leaves the other holds of its Redis alone."""
         cache.pods.event_handlers.append(self._pod_changed)
         attempt_cache.living.event_handlers.append(lambda ref, *_: self._queue_holds_ended_by(ref))
 
@@ -127,12 +130,14 @@ class HoldManager:
         if not self._cache.is_in_use(namespace, ENABLED_LABEL):
             for hold in known_holds.values():
                 hold.seen.clear()
-        elif not await self._store.run(namespace_markers.is_marked(namespace)):
+        elif not await self._store.is_marked(namespace):
             return RETRY_DELAY_S  # Redis has lost its data, and a lease that is about to be restored is not lost
         else:
             changed_holders = await self._store.run(holds.list_holds(namespace, known_holds))
             for holder in changed_holders:
                 self._renew_at.pop((namespace, holder), None)
+            for hold in [hold for hold in known_holds.values() if not self.is_own(hold)]:
+                self._forget(hold)
             due_holds = [hold for hold in known_holds.values() if self._seconds_until_renewal(hold) <= 0]
             await self._renew_and_judge(namespace, due_holds)
 
@@ -213,7 +218,7 @@ class HoldManager:
 
     async def _awaits_restore(self, namespace: str) -> bool:
         """Return whether Redis has lost the data of a namespace, and the controller is going to restore it."""
-        has_data = await self._store.run(namespace_markers.is_marked(namespace))
+        has_data = await self._store.is_marked(namespace)
         return not has_data and self._cache.is_in_use(namespace, ENABLED_LABEL)
 
     def _forget(self, hold: TendedHold) -> None:

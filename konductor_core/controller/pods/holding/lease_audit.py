@@ -18,7 +18,7 @@ from konductor_core.controller.pods.holding.lost_leases import cause_of
 from konductor_core.controller.pods.releasing.reclaim import ALL_HOLDERS
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss
-from konductor_core.flows.maintenance import namespace_markers, reclaiming
+from konductor_core.flows.maintenance import reclaiming
 from konductor_core.flows.protocol import objects
 from konductor_core.flows.protocol.objects import keys_of
 from konductor_core.models import PermitStatus, SemaphoreSpec
@@ -103,7 +103,7 @@ class LeaseAuditor:
         missing_leases = []
         for ref in pod.acquires:
             # A namespace's marker is missing after data loss, until the restore has brought its leases back.
-            has_data = await self._store.run(namespace_markers.is_marked(ref.namespace))
+            has_data = await self._store.is_marked(ref.namespace)
             if not has_data:
                 # Only a namespace that uses Konductor will be restored.
                 return RESTORE_RETRY_S if self._cache.is_in_use(ref.namespace, ENABLED_LABEL) else None

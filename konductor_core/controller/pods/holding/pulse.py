@@ -64,6 +64,11 @@ class ControllerHeartbeat:
                 async with asyncio.timeout(pulse.INTERVAL_S):
                     await self._has_new_namespace.wait()
 
+    async def end_unneeded(self) -> None:
+        """End the pulse now wherever no pod renews permits any more. Raises `Unavailable`."""
+        for namespace in self._namespaces_with_pulse - self._pod_counts.keys():
+            await self._send(namespace)
+
     async def await_move(self, namespace: str) -> None:
         """Have Redis keep a namespace's leases while its pods read a new address of Redis from their Secret.
 

@@ -30,6 +30,8 @@ class PodOriginPublisher:
         self._notes = NotePublisher(self._write, spacing=1.0, longest=3.0)
         self._swept: set[str] = set()
         """The namespaces in which this leader has marked as gone the pods that vanished before it became the leader."""
+        self.is_local = False
+        """True in a local run. It does not know the pods of a cluster that shares its Redis, and marks none as gone."""
 
     async def run(self) -> None:
         """Publish until cancelled."""
@@ -66,10 +68,10 @@ class PodOriginPublisher:
         published = {}
         for name, pod in pods.items():
             if self._cache.invites(namespace, pod.key.namespace):
-                published[name] = pod.origin_in(namespace)
+                published[name] = pod.origin_in(namespace)._replace(is_local=self.is_local)
         if published and not self._cache.is_terminating(namespace):
             # With a time, `publish` marks all other pods of the namespace as gone. That is needed once per leader.
-            complete_at_ms = 0 if namespace in self._swept else wall_clock_ms()
+            complete_at_ms = 0 if namespace in self._swept or self.is_local else wall_clock_ms()
             await self._store.run(origins.publish(namespace, published, complete_at_ms))
             self._swept.add(namespace)
         for name, pod in pods.items():

@@ -97,6 +97,8 @@ class ConditionEvaluator:
         self._cron_jobs = cron_jobs
         self._snapshot_reader = snapshot_reader
         self._judge_again = judge_again
+        self.follows_schedules = True
+        """False if selectors await only the Jobs that exist."""
 
     async def unmet(self, pod: Pod, state: PodState, conditions: Sequence[Condition]) -> list[Unmet] | None:
         """Return the pod's unmet conditions, or None while its Jobs are being listed. Raises `ApiError`."""
@@ -179,7 +181,7 @@ class ConditionEvaluator:
 
     async def _awaits_due_jobs(self, pod: Pod, state: PodState, condition: Condition) -> bool:
         """Return whether a condition also awaits the Jobs that are due, and not only those that exist."""
-        if condition.value or not is_selector(condition.name):
+        if condition.value or not is_selector(condition.name) or not self.follows_schedules:
             return False
         if state.job_origin is None and pod.job and pod.requested.run:
             job = await self._api.get(pod.key._replace(kind="Job", name=pod.job))

@@ -10,7 +10,7 @@ its *attempts*. The last state of a deleted Job is its *outcome*, which the cont
 
 import asyncio
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.conditions.selections import ANY_JOB, KnownJob, is_of_run
@@ -25,7 +25,7 @@ from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector, selected_owner
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from konductor_core.controller.pods.waiting.wait_for.cron_jobs import CronJobList, CronJobLister
     from konductor_core.controller.pods.waiting.wait_for.records import WaitRecordCache
@@ -132,6 +132,8 @@ class JobSnapshotReader:
         """The batches that the queue has served since the last sweep."""
         self._queue: WorkQueue[_Batch] = WorkQueue(self._serve, spacing=0.05, longest_spacing=0.2, group=_namespace_of)
         self.run = self._queue.run
+        self.stands_for_run: Callable[[str, str], bool] = lambda _uid, _run: False
+        """Returns whether selectors count the Job with a uid as one of a run, whatever the Job's own run is."""
         jobs.event_handlers.append(self._job_changed)
 
     async def watched(self, target: ObjectRef, run: str) -> JobSnapshot:
@@ -234,14 +236,22 @@ class JobSnapshotReader:
         is_named = not is_selector(target.name)
         # Drop the Jobs of other runs. A Job without a run stays, which `is_selected=False` achieves. It cannot meet the
         # selector, but if it is a newer attempt at a deleted Job, then that Job's success no longer counts.
+        stand_ins = set()
         if not is_named:
-            entries = [entry for entry in entries if is_of_run(entry.job.observed_state.run, run, is_selected=False)]
+            stand_ins = {entry for entry in entries if self.stands_for_run(entry.job.uid, run)}
+            entries = [
+                entry
+                for entry in entries
+                if entry in stand_ins or is_of_run(entry.job.observed_state.run, run, is_selected=False)
+            ]
         # Check the Jobs' states against their pods. An unfinished Job is checked only by name, in a fresh snapshot.
         jobs = await self._jobs.verify(target.namespace, entries, with_unfinished=is_named and listed is not None)
         job_snapshot = JobSnapshot(target, now())
         for entry, job in zip(entries, jobs, strict=True):
             is_deleted, is_terminating = self._deletion_flags(target.namespace, entry, job, listed)
             job_snapshot.jobs[job.uid] = job
+            if entry in stand_ins:
+                job_snapshot.jobs[job.uid] = job._replace(observed_state=replace(job.observed_state, run=run))
             if is_deleted:
                 job_snapshot.jobs[job.uid] = job._replace(
                     is_deleted=True, is_terminating=is_terminating, is_recent=entry.is_recent

@@ -121,6 +121,8 @@ class WaitForTracker:
         self._pods_by_family: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         """The tracked pods by `family_of`, the ref that a workload shares with its revisions and their records."""
         self.event_handlers: list[Callable[[ObjectRef, float], None]] = []
+        self.on_judged: Callable[[ObjectRef, list[Unmet]], None] = lambda *_: None
+        """Called with a pod and its unmet conditions after each judgement."""
         state_reader.event_handlers.append(self._target_changed)
         records.event_handlers.append(self._reread_records_of_family)
         records.table.event_handlers.append(self._record_changed)
@@ -144,6 +146,14 @@ class WaitForTracker:
                 self._jobs.sweep(self._outcome_recorder.unrecorded)
                 self._snapshot_reader.sweep()
                 self._cron_jobs.sweep()
+
+    def ignore_schedules(self, stands_for_run: Callable[[str, str], bool]) -> None:
+        """Await no due Jobs, for a local run, which starts one Job of each CronJob and no more.
+
+        `stands_for_run` takes a Job's uid and a run, and returns whether selectors count the Job as one of that run.
+        """
+        self._evaluator.follows_schedules = False
+        self._snapshot_reader.stands_for_run = stands_for_run
 
     async def publish_notes(self) -> None:
         """Keep the notes for `koncli explain` in Redis until cancelled."""
@@ -193,6 +203,7 @@ class WaitForTracker:
             raise
         if unmet is None or self._tracked.get(pod.key) is not tracked:  # the pod may have been deleted meanwhile
             return unmet
+        self.on_judged(pod.key, unmet)
         if unmet:
             # `is_restart`: the pod's revision differs from a started one only as by `kubectl rollout restart`. A change
             # of the workload can show that it is a rollback instead, which needs no Job, so watch the workloads too.
