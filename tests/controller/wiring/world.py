@@ -20,6 +20,7 @@ from unittest.mock import AsyncMock, Mock
 
 import fakeredis
 
+from koncli.local.control.memory_api import merged
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import RedisStore
 from konductor_core.controller.objects.observed_state_reader import ObservedStateReader
@@ -75,14 +76,6 @@ def containers(*, keeper=RUNS, app=RUNS, keeper_restarts=0):
             "containerStatuses": [{"name": "app", "state": app}],
         }
     }
-
-
-def merged(document, patch):
-    """Return a document after a JSON merge patch."""
-    if not isinstance(patch, dict):
-        return patch
-    changed = {name: merged((document or {}).get(name), value) for name, value in patch.items()}
-    return {name: value for name, value in {**(document or {}), **changed}.items() if value is not None}
 
 
 class Notice(NamedTuple):
