@@ -83,14 +83,11 @@ class LocalCluster:
         hosts: Mapping[str, Host],
         events: ClusterEvents,
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
-        report: Callable[[list[Pod]], Coroutine[Any, Any, None]],
     ) -> None:
         """Create the workloads, without starting them. `hosts` are the containers' surroundings, by namespace.
 
-        `run_pod` schedules a pod, runs it to its end and cleans up. `report` is called with the pods of each Job or
-        `Replicas` that has ended, so that barriers and wait groups can count them.
+        `run_pod` schedules a pod, runs it to its end and cleans up.
         """
-        self._report = report
         self._hosts = hosts
         self.namespaces = documents.namespaces
         self.services = documents.services
@@ -232,7 +229,6 @@ class LocalCluster:
     async def _run_owner(self, owner: PodOwner) -> None:
         """Run a Job, a Deployment or the like to its end, and record how it ended."""
         await owner.run()
-        await self._report(owner.pods)
         owner.on_change()
         self._note_end(owner, Failure.of(owner) if owner.phase == FAILED else None)
 

@@ -19,14 +19,10 @@ from typing import TYPE_CHECKING, Any
 from koncli.local.containers import isolation
 from koncli.local.containers.process import Exit, Launch, Process, allowed_mode
 from koncli.local.containers.provided import Provided
-from koncli.local.control.conditions import LocalWaitForTracker
 from koncli.local.control.controller import LocalController
 from koncli.local.control.culprits import trace_failure
-from koncli.local.control.gates import GateLoop
 from koncli.local.control.guests import GuestLists
-from koncli.local.control.holds import HoldLoop
 from koncli.local.control.objects import RunObjects
-from koncli.local.control.pulse import PulseLoop
 from koncli.local.display.standstill import Standstill
 from koncli.local.display.view import UNREAD, Outcome, completed, failed, interrupted, timed_out
 from koncli.local.embedded import EmbeddedServer
@@ -43,16 +39,19 @@ from konductor_core.values.identity import ObjectRef
 from konductor_core.values.process import LOCAL_RUN
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Mapping
+    from collections.abc import Coroutine, Mapping
     from pathlib import Path
 
-    from koncli.local.control.arrivals import LocalArrivals
     from koncli.local.display.view import LinesView
     from koncli.local.manifests.documents import Documents
     from koncli.local.pipeline import Failure
 
 _TICK_S = 0.125
 """Seconds between two redraws of the view."""
+_SETTLE_TIMEOUT_S = 30.0
+"""Seconds for which the end of a run waits for the controller's last writes to Redis."""
+_EARLY_END_TIMEOUT_S = 5.0
+"""Replaces `_SETTLE_TIMEOUT_S` in a run that is ended early, as by a signal."""
 _ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -92,7 +91,7 @@ class Runner:
         view.namespaces = documents.namespaces
         self.cluster: LocalCluster | None = None
         self.objects: RunObjects | None = None
-        self._gates: GateLoop | None = None
+        self._controller: LocalController | None = None
         self._standstill: Standstill | None = None
         self._started_at = time.monotonic()
         self._over = asyncio.Event()
@@ -153,8 +152,8 @@ class Runner:
 
     def changed(self, workload: ObjectRef) -> None:
         """Update everything that depends on the state of a workload and its pods."""
-        if self._gates is not None:
-            self._gates.wake(workload)
+        if self._controller is not None:
+            self._controller.kubelet.note_change(workload)
         if self._standstill is not None:
             self._standstill.moved()
         self.view.changed()
@@ -213,8 +212,9 @@ class Runner:
 
         # Create the objects in Redis.
         client = stack.enter_context(Konductor(namespace=namespace, settings=settings))
-        self.objects = objects = RunObjects(client, self.documents, owns_server=not is_external)
-        stack.callback(objects.close, delete=is_external and not self.options.keep)
+        self.objects = objects = RunObjects(client, self.documents, self.view.object_changed)
+        if is_external and not self.options.keep:
+            stack.callback(objects.delete)
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
         for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
             self.say(line)
@@ -223,48 +223,29 @@ class Runner:
         # Guests are the namespaces that may use another's locks. An external Redis gets them from its own controller.
         guests = GuestLists(k, None if is_external else self.documents)
         await guests.note()
-        controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=self.options.keep)
-        self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
-        controller.arrivals.jobs = {job.spec.uid: job for job in cluster.jobs}
-        self._gates = gates = GateLoop(k, cluster, objects.existing, LocalWaitForTracker(k, cluster, self.say))
+        self._controller = controller = LocalController(
+            settings, self.documents, objects, self.say, keep=self.options.keep
+        )
+        self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.kubelet.run)
         self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
 
         # Start the view and the background loops.
-        loop = asyncio.get_running_loop()
         self._started_at = time.monotonic()
         self.view.start(lambda: cluster.pods, objects.statuses)
-        objects.follow(  # it calls back from another thread
-            lambda *change: _call_in_loop(loop, self.view.object_changed, *change),
-            lambda changed: _call_in_loop(loop, _wake, gates, controller.arrivals, changed),
-        )
-        # `HoldLoop` renews the locks of `hold-until`, and deletes the pods that an object asks to stop. On an external
-        # Redis it always looks for such requests, because there may be further objects, whose specs are not known here.
-        holds = HoldLoop(k, cluster, self.say, may_stop=_may_stop_holders(objects) or is_external)
-        pulse = PulseLoop(k, cluster)
-        loops = self._tick(), gates.run(), guests.run(), holds.run(), pulse.run(), controller.arrivals.run()
-        background = [asyncio.create_task(work) for work in loops]
+        background = [asyncio.create_task(work) for work in (self._tick(), guests.run(), controller.raise_error())]
 
         # Run the pods, and then stop those that are left.
         try:
-            outcome = await self._until_over(k, cluster, self._standstill, background)
-            if self._outcome is None:  # after a signal, stop without waiting for Redis
-                await controller.arrivals.flush()
-                with contextlib.suppress(Unavailable):
-                    await gates.evaluate_now()  # its loop may not have seen the change that has ended the run
-            outcome = await self._announce(outcome, cluster)
-            if unfinished := cluster.unfinished():
-                self.say(f"stopping {', '.join(unfinished)}")
-            controller.is_stopping = True
-            await cluster.stop("the run is over")
-            with contextlib.suppress(Unavailable):  # without Redis, the `hold-until` locks expire by their TTL
-                await holds.tend(is_over=True)
-            if self._outcome is None:
-                await controller.arrivals.flush()
-                await pulse.end()
-                await asyncio.to_thread(objects.refresh)
-        except BaseException:
-            await cluster.kill()
-            raise
+            async with controller.running(cluster):
+                try:
+                    outcome = await self._until_over(k, cluster, controller, self._standstill, background)
+                    outcome = await self._announce(outcome, cluster)
+                except BaseException:
+                    self._over.set()
+                    await cluster.kill()
+                    raise
+                finally:
+                    await self._stop_pods(cluster, controller)
         finally:
             for task in background:
                 task.cancel()
@@ -272,8 +253,24 @@ class Runner:
         self.view.timeline(cluster.pods, self._started_at)
         return outcome
 
+    async def _stop_pods(self, cluster: LocalCluster, controller: LocalController) -> None:
+        """Stop the pods that are left, and release what the run still holds."""
+        if unfinished := cluster.unfinished():
+            self.say(f"stopping {', '.join(unfinished)}")
+        unended_pods = [pod for pod in cluster.pods if pod.ended is None]
+        await cluster.stop("the run is over")
+        if not self._over.is_set():
+            await controller.end(unended_pods, _SETTLE_TIMEOUT_S)
+        elif self.options.settings is not None:  # an external Redis outlasts the run
+            await controller.end(unended_pods, _EARLY_END_TIMEOUT_S)
+
     async def _until_over(
-        self, k: AsyncKonductor, cluster: LocalCluster, standstill: Standstill, background: list[asyncio.Task[None]]
+        self,
+        k: AsyncKonductor,
+        cluster: LocalCluster,
+        controller: LocalController,
+        standstill: Standstill,
+        background: list[asyncio.Task[None]],
     ) -> Outcome:
         """Run the pods until they complete or fail, the run is ended early, or `--timeout` passes."""
         cluster_task = asyncio.create_task(cluster.run())
@@ -290,6 +287,8 @@ class Runner:
         cluster_task.cancel()
         for task in done:
             task.result()  # raise the error that has ended a background loop, without which pods would wait for ever
+        if not self._over.is_set():  # after a signal, stop without waiting for Redis
+            await controller.settle(_SETTLE_TIMEOUT_S)
         if cluster_task in done:
             if cluster.failure is None:
                 return completed(cluster, self.took)
@@ -387,21 +386,3 @@ class Runner:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-
-
-def _may_stop_holders(objects: RunObjects) -> bool:
-    """Return whether an object of the manifests may ask the holder of its lock to stop."""
-    specs = [status.spec.to_dict() for status in objects.statuses.values()]
-    return any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
-
-
-def _wake(gates: GateLoop, arrivals: LocalArrivals, changed: ObjectRef | None) -> None:
-    """Tell the loops that an object has changed. None stands for any object."""
-    gates.wake(changed)
-    arrivals.wake()
-
-
-def _call_in_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., None], *args: object) -> None:
-    """Call a function in the loop's thread, from another one; do nothing if the loop is closed."""
-    with contextlib.suppress(RuntimeError):
-        loop.call_soon_threadsafe(function, *args)

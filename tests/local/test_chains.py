@@ -36,9 +36,7 @@ class LocalChain:
         last_patient_link = chain.stages.index(chain.broken) if chain.broken else len(chain.links)
         timeouts = tuple(NEVER_S if number < last_patient_link else timeout_s for number in range(len(chain.links)))
         # The names of a CronJob's Jobs would depend on the clock.
-        self.chain = chain = chain._replace(
-            timeouts=timeouts, has_cron_jobs=False, has_deadlines=False, latch_timeout=0, adds_late=False
-        )
+        self.chain = chain = chain._replace(timeouts=timeouts, has_cron_jobs=False, latch_timeout=0, adds_late=False)
         self._folder = local.folder
         jobs = []
         for stage in chain.stages:
@@ -67,6 +65,8 @@ class LocalChain:
     def until_failed(self, stage: str) -> None:
         """Wait until the last try of a stage's Job has failed."""
         tries = 2 if stage == self.chain.indexed else self.chain.tries
+        if stage != self.chain.broken and "activeDeadlineSeconds" in self.chain.job(stage, {})["spec"]:
+            tries = 1  # the deadline ends the Job with its first pod
         prefix = self.chain.culprit() if stage == self.chain.broken else self.chain.job_name(stage)
 
         def failure_count() -> int:

@@ -1,24 +1,30 @@
 """Describes the pods, Jobs and Deployments of a local run as an API server would.
 
-The controller's rules read such API objects (*bodies*), so a local run can apply the same rules.
+The controller's parts read such API objects (*bodies*). A field with the value None is left out of the API.
 """
 
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from koncli.local.control.memory_api import merged
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
-from konductor_core.pods.annotations import SCHEDULING_GATE, STOPPED
-from konductor_core.pods.grants import RELEASED
-from konductor_core.pods.parsed_annotations import WHEN_READY
+from konductor_core.conditions.services import SERVICE_NAME
+from konductor_core.errors import InvalidInput
+from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
+from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.durations import rfc3339
-from konductor_core.values.kube_objects import JOB_NAME, JOB_UID, is_own_container
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, KubeObject, is_own_container
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from koncli.local.pods.pod import ContainerRun, Pod
     from koncli.local.pods.podspec import Container
     from koncli.local.workloads.jobs import Job
     from koncli.local.workloads.replicas import Replicas
+    from konductor_core.values.shapes import Json
 
 _WALL_CLOCK_OFFSET_S: Final = time.time() - time.monotonic()  # noqa: TID251 - API objects have times of the wall clock
 
@@ -34,15 +40,25 @@ def job_body(job: Job) -> dict[str, Any]:
         "type": job.phase,
         "status": "True",
         "reason": job.reason,
-        "lastTransitionTime": _timestamp(job.ended),
+        "lastTransitionTime": _timestamp(job.decided),
     }
+    cron_job = {"kind": "CronJob", "name": job.spec.cron_job, "uid": job.spec.cron_job, "controller": True}
     return {
-        "metadata": {"name": job.name, "namespace": job.spec.pod.namespace, "uid": job.spec.uid},
+        "metadata": {
+            "name": job.name,
+            "namespace": job.spec.pod.namespace,
+            "uid": job.spec.uid,
+            "labels": dict(job.spec.labels),
+            "annotations": {SCHEDULED: job.spec.scheduled or None},
+            "ownerReferences": [cron_job] if job.spec.cron_job else [],
+            "creationTimestamp": _timestamp(job.created),
+        },
         "spec": {
             "completions": job.spec.completions,
             "parallelism": job.spec.parallelism,
             "completionMode": "Indexed" if job.spec.indexed else "NonIndexed",
-            "template": {"metadata": {"annotations": job.spec.annotations}},
+            "selector": {"matchLabels": {JOB_UID: job.spec.uid}},
+            "template": {"metadata": {"labels": dict(job.spec.pod.labels), "annotations": _template_annotations(job)}},
         },
         "status": {
             "active": sum(pod.ended is None for pod in job.pods),
@@ -53,6 +69,15 @@ def job_body(job: Job) -> dict[str, Any]:
             "conditions": [end_condition] if job.phase in {COMPLETE, FAILED} else [],
         },
     }
+
+
+def _template_annotations(job: Job) -> dict[str, str]:
+    """Return the annotations of a Job's pod template, with `--run` and the values that all its pods have in common."""
+    first_pod = job.spec.pod.annotations
+    annotations = {Annotation.RUN.value: job.spec.pod.requested.run} if job.spec.pod.requested.run else {}
+    for name, text in job.spec.annotations.items():
+        annotations[name] = text if JOB_INDEX in text else first_pod.get(name, text)
+    return annotations
 
 
 def replicas_body(workload: Replicas) -> dict[str, Any]:
@@ -71,29 +96,49 @@ def replicas_body(workload: Replicas) -> dict[str, Any]:
     return {"spec": {"replicas": wanted}, "status": counts}
 
 
-def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
-    """Return a pod. `is_bare` leaves out the owner reference."""
+def endpoints_body(name: str, service: Json, pods: Iterable[Pod]) -> dict[str, Any]:
+    """Return the EndpointSlice of a Service, with the ready ones among the pods of its namespace."""
+    endpoints = []
+    with suppress(InvalidInput):  # a malformed Service selects nothing
+        selector = KubeObject(service)
+        endpoints = [{"addresses": [pod.name]} for pod in pods if pod.ready and selector.selects(pod.spec.labels)]
+    return {"metadata": {"labels": {SERVICE_NAME: name}}, "endpoints": endpoints}
+
+
+def pod_body(pod: Pod) -> dict[str, Any]:
+    """Return a pod. Its owner reference lacks an `apiVersion`, so that `wait-for` looks for no revision."""
     labels = pod.spec.labels
     job_owner = {"kind": "Job", "name": labels.get(JOB_NAME), "uid": labels[JOB_UID]} if JOB_UID in labels else {}
-    return {
+    owner = job_owner or pod.identity.owner
+    body = {
         "metadata": {
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
-            "annotations": _annotations(pod),
-            "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job_owner, "controller": True}],
+            "labels": {**labels, **pod.identity.labels},
+            "annotations": dict(pod.spec.annotations),
+            "ownerReferences": [{**owner, "controller": True}] if owner else [],
             "creationTimestamp": _timestamp(pod.started),
-            "deletionTimestamp": _timestamp(pod.ended or time.monotonic()) if pod.interrupted else None,
         },
         "spec": {
             "restartPolicy": pod.spec.restart_policy,
-            "schedulingGates": [] if pod.is_scheduled else [{"name": SCHEDULING_GATE}],
-            "initContainers": list(map(_container, pod.spec.init)),
-            "containers": list(map(_container, pod.spec.apps)),
+            "terminationGracePeriodSeconds": pod.spec.grace_ms // 1000,
+            "schedulingGates": [{"name": SCHEDULING_GATE}] if pod.gated else [],
+            "initContainers": [_container(container) for container in pod.spec.init],
+            "containers": [_container(container) for container in pod.spec.apps],
         },
+    }
+    return dict(merged(body, pod_progress(pod)))
+
+
+def pod_progress(pod: Pod) -> dict[str, Any]:
+    """Return the merge patch with what changes while a pod runs: its node, its deletion by the run, and its status."""
+    return {
+        "metadata": {"deletionTimestamp": _timestamp(pod.deleted_at)} if pod.deleted else {},
+        "spec": {"nodeName": None if pod.gated else pod.identity.node},
         "status": {
             "phase": pod.phase,
-            "reason": pod.status_reason,
+            "reason": "DeadlineExceeded" if pod.is_expired else None,
             "conditions": [{"type": "Ready", "status": str(pod.ready), "lastTransitionTime": _timestamp(pod.ended)}],
             "initContainerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.init],
             "containerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.apps],
@@ -101,22 +146,12 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
     }
 
 
-def _annotations(pod: Pod) -> dict[str, str]:
-    """Return the pod's annotations, with those that the controller would have added by now."""
-    annotations = dict(pod.spec.annotations)
-    if pod.stop_mark:
-        annotations[STOPPED] = pod.stop_mark
-    if pod.has_released:
-        annotations[RELEASED] = WHEN_READY
-    return annotations
-
-
 def _container(container: Container) -> dict[str, Any]:
     return {
         "name": container.name,
         "command": container.command,
         "args": container.args,
-        "env": [{"name": variable.name} for variable in container.env],
+        "env": [{"name": variable.name, "value": variable.value} for variable in container.env],
         "restartPolicy": container.restart_policy,
         "restartPolicyRules": [{"exitCodes": {"values": [code]}} for code in container.restart_codes.values],
     }

@@ -1,238 +1,258 @@
-"""Does for each pod of a local run what Konductor's controller does for it in a cluster.
+"""Runs the controller's parts for pods in a local run, on an API in memory.
 
-It holds the pod back while it has the scheduling gate, stops it if it loses a *lease* (a granted lock or permit), and
-releases its leases when it has ended. It also *arrives* for the pod: it has the pod counted at its barriers and wait
-groups. The *keeper* is the sidecar that renews a pod's leases.
+Other runs and a cluster may share an external Redis. So a local run restores, claims and mirrors nothing, and acts only
+on what is its own:
+
+- It is an *installation* with an ID of its own, so it releases only the *leases* (locks and permits) of its own pods.
+- It renews and ends only the *holds* (locks of `hold-until`) that its pods name.
+- It evaluates no Gate that a custom resource owns, or that the run must not change.
+
+A *snapshot* (`status`) is the state of an object, such as a Mutex, as read from Redis.
 """
 
 import asyncio
-import time
-from contextlib import suppress
-from dataclasses import replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+import logging
+import uuid
+from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING, Final, override
 
-from koncli.local.control.arrivals import LocalArrivals
-from koncli.local.control.bodies import pod_body
-from konductor_core.conditions.wait_for import ended_waits
-from konductor_core.errors import KonductorError, Unavailable, WaitTimeout
-from konductor_core.flows.protocol.objects import resolve
-from konductor_core.flows.reading import origins
-from konductor_core.pods.annotations import ACQUIRER, LEASE_LOST
-from konductor_core.rules.lifecycle import pods
-from konductor_core.rules.lifecycle.decisions import stop_after_loss
-from konductor_core.values.durations import to_text
-from konductor_core.values.identity import Kind
-from konductor_core.values.process import Owner
-from konductor_webhook.injection.containers import VOLUME_NAME
+from koncli.local.control.follower import ObjectFollower
+from koncli.local.control.kubelet import Kubelet
+from koncli.local.control.memory_api import MemoryApi
+from koncli.local.control.output import Output, PrintedLatches
+from koncli.local.workloads.endings import stands_for_run
+from konductor_core.conditions.evaluate import GATES_FROM
+from konductor_core.conditions.observed_states import NO_ENDPOINTS, ObservedState, service_state
+from konductor_core.conditions.wait_for import has_changed
+from konductor_core.controller.datastore.store import RedisStore
+from konductor_core.controller.objects.gates import GateController
+from konductor_core.controller.observability.faults import ErrorReporter, keep_running
+from konductor_core.controller.observability.stalls import StallDetector
+from konductor_core.controller.pods.parts import PodParts
+from konductor_core.controller.watches.cluster_cache import ClusterCache, Namespace, Pod
+from konductor_core.controller.work_queue import collected_queues
+from konductor_core.errors import Unavailable, Unreadable
+from konductor_core.flows import holds
+from konductor_core.models.gate import STATES
+from konductor_core.values.guests import SHARED_WITH
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.installation import ID_NAMESPACE
+from konductor_core.values.kube_objects import KubeObject
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from pathlib import Path
+    from collections.abc import AsyncIterator, Callable, Iterable
 
+    from koncli.local.control.memory_api import Body
     from koncli.local.control.objects import RunObjects
-    from koncli.local.pods.pod import Pod
-    from konductor_core import AsyncKonductor
-    from konductor_core.values.origins import Origin
+    from koncli.local.manifests.documents import Documents
+    from koncli.local.pipeline import LocalCluster
+    from koncli.local.pods.pod import Pod as RunningPod
+    from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.models import Event, Status
+    from konductor_core.settings.config import Settings
 
-_POLL_S: Final = 0.25
-"""Seconds between two checks of a pod, or of the state files that its keeper writes."""
+_QUIET_CHECKS: Final = 3
+"""How often in a row all work must be found done. A task may be between two queues at one check."""
+_CHECK_PAUSE_S: Final = 0.002
+_HOPELESS_PAUSE_S: Final = 0.05
+_START_TIMEOUT_S: Final = 5.0
+_CANCEL_TIMEOUT_S: Final = 2.0
+_REMEDY: Final = "open the gate with koncli gate open, or leave this condition out of local runs"
 
 
-class _FailedWait(NamedTuple):
-    """Why a pod never passes its scheduling gate."""
+class _Store(RedisStore):
+    @override
+    async def is_marked(self, namespace: str) -> bool:
+        return True  # a local run sets no marker, and no part must wait for a restore
 
-    reason: str
-    """The `status.reason` that the controller gives such a pod."""
-    message: str
+
+class _LogHandler(logging.Handler):
+    """Prints the parts' warnings. The parts would retry a bug or damaged data for ever, so those set `error`."""
+
+    def __init__(self, say: Callable[[str], None]) -> None:
+        super().__init__(logging.WARNING)
+        self._say = say
+        self.error: asyncio.Future[BaseException] = asyncio.get_running_loop().create_future()
+
+    @override
+    def emit(self, record: logging.LogRecord) -> None:
+        errors = [argument for argument in record.args or () if isinstance(argument, Unreadable)]
+        error = record.exc_info[1] if record.exc_info else next(iter(errors), None)
+        if error is None:
+            self._say(record.getMessage())
+        elif not self.error.done():
+            self.error.set_result(error)
 
 
 class LocalController:
-    """Runs pods as a cluster with Konductor's controller does.
-
-    `is_over` returns whether the run has been ended: errors of Redis are not reported then. With `keep`, the volumes of
-    ended pods are not deleted.
-    """
+    """The controller of one run. With `keep`, the volumes of ended pods are not deleted."""
 
     def __init__(
-        self,
-        k: AsyncKonductor,
-        objects: RunObjects,
-        say: Callable[[str], None],
-        is_over: Callable[[], bool],
-        *,
-        keep: bool,
+        self, settings: Settings, documents: Documents, objects: RunObjects, say: Callable[[str], None], *, keep: bool
     ) -> None:
-        self._k = k
+        self._documents = documents
         self._objects = objects
-        self._say = say
-        self._is_over = is_over
-        self._keep = keep
-        self.arrivals = LocalArrivals(k, objects.namespaces, say, is_over)
-        self.is_stopping = False
-        """True once the runner deletes the remaining pods."""
+        self._log = _LogHandler(say)
+        self._output = output = Output(documents.namespaces, say)
+        self._api = api = MemoryApi()
+        self._cache = cache = ClusterCache()
+        self._store = store = _Store(settings, documents.followed_namespaces)
+        self._add_namespaces()
+        api.pod_handlers.append(self._pod_changed)
+        self.kubelet = Kubelet(api, output, keep=keep)
+        with collected_queues() as self._queues:
+            self._parts = parts = PodParts(
+                cache,
+                api,
+                store,
+                output,
+                error_reporter=ErrorReporter(output, None),
+                blocked=PrintedLatches(cache, store, output),
+                stalls=StallDetector(),
+            )
+            self._gates = GateController(cache, store, parts.state_reader, add=lambda _: None, recorder=output)
+        self._follower = ObjectFollower(cache, store, parts, self._observe)
+        self._own_holds: set[tuple[str, str]] = set()
+        """The namespace and the holder name of each hold that a pod of the run names."""
+        self._labels_by_end: dict[str, str] = {}
+        """The name of each pod in the output, by the words with which a lock's history gives the pod's end."""
+        self._judged = asyncio.Event()
 
-    async def run(self, pod: Pod) -> None:
-        """Schedule a pod, run it until it ends, and clean up after it."""
-        pod.started = time.monotonic()
-        await self._publish(pod)
-        await self.arrivals.report([pod])
-        await self._schedule(pod)
-        if pod.waited:  # publish again, so that the history shows the `wait-for` conditions that it has waited for
-            await self._publish(pod)
-        lease_task = asyncio.create_task(self._watch_grants_once_acquired(pod))
-        arrival_task = asyncio.create_task(self._watch_main_containers(pod))
-        publish_task = asyncio.create_task(self._publish_start(pod))
-        try:
-            await pod.run()
-        finally:
-            pod.end_waits()
-        lease_task.cancel()
-        await arrival_task
-        await publish_task  # or it could overwrite the pod's result, which `_clean_up` publishes, with an older state
-        await self._clean_up(pod)
+        parts.arrivals.is_local = parts.pod_origins.is_local = True
+        parts.arrivals.on_arrival = output.say_arrival
+        parts.holds.is_own = lambda hold: (hold.namespace, hold.holder) in self._own_holds
+        parts.state_reader.substitute = self._unknown_state
+        parts.history.event_handlers.append(self._say_reclaimed)
+        parts.conditions.on_judged = self._note_unmet
+        dated_runs = {job.uid: job.dated_run for job in documents.jobs}
+        parts.conditions.ignore_schedules(lambda uid, run: stands_for_run(dated_runs[uid], run))
 
-    async def _publish(self, pod: Pod) -> None:
-        """Store the pod's *origin* in Redis: its workload, times and result, which explanations and histories show."""
-        parsed = pods.Pod.of(pod_body(pod))
-        parsed = replace(parsed, origin=self._completed(parsed.origin, pod))
-        with suppress(Unavailable):  # without the origin, explanations guess the pod's Job
-            # A pod has a name as a holder in its own namespace, and one in the namespace of its locks.
-            for namespace, name in parsed.names.items():
-                await self._k.driver.run(origins.publish(namespace, {name: parsed.origin_in(namespace)}))
+    def _add_namespaces(self) -> None:
+        """Put the namespaces into the cache. One that the manifests do not declare is shared with all others."""
+        names, declared = self._store.namespaces, self._documents.namespaces.declared
+        for name in {*names, ID_NAMESPACE}:
+            guests = declared[name].shared_with if name in declared else ",".join(names)
+            metadata = {"name": name, "uid": str(uuid.uuid4()), "annotations": {SHARED_WITH: guests, GATES_FROM: "*"}}
+            self._cache.namespaces.put(name, Namespace.of({"metadata": metadata}))
 
-    def _completed(self, origin: Origin, pod: Pod) -> Origin:
-        """Return a pod's origin with what its status does not show: its waits for `wait-for`, and its deletion."""
-        waited = list(pod.waited)
-        if origin.ended_ms:  # the conditions that are still unmet show that the pod has only waited
-            unmet_waits = ended_waits(pod.unmet, (), pod.identity.namespace, origin.ended_ms)
-            waited += [wait._replace(is_met=False) for wait in unmet_waits]
-        # Or an external Redis would show the pods that were stopped with the run as failures that need a repair.
-        gone_ms = origin.ended_ms if pod.deleted and self.is_stopping else 0
-        return origin._replace(waited=tuple(waited), gone_ms=gone_ms, is_local=True)
-
-    async def _publish_start(self, pod: Pod) -> None:
-        """Publish the pod when its app has started, and again when `early-release: ready` has released its leases."""
-        if await pod.until(lambda: pod.app_started is not None):
-            await self._publish(pod)
-        if pod.spec.requested.releases_when_ready and await pod.until(lambda: pod.has_released):
-            await self._publish(pod)
-
-    async def _schedule(self, pod: Pod) -> None:
-        """Hold back a pod that has the scheduling gate until its waits have ended; fail it if one never can."""
-        if not pod.gated:
-            return
-        waiting = asyncio.create_task(self._wait(pod))
-        stopping = asyncio.create_task(pod.until_stopping())
-        await asyncio.wait({waiting, stopping}, return_when=asyncio.FIRST_COMPLETED)
-        stopping.cancel()
-        # Cancel until the task has ended, in case it swallows a cancellation.
-        while not waiting.done():
-            waiting.cancel()
-            await asyncio.wait({waiting}, timeout=_POLL_S)
-        pod.gated = False
-        if waiting.cancelled():  # the pod is being deleted
-            return
-        if failed_wait := waiting.result():
-            self._say(f"pod {pod.label} is never scheduled: {failed_wait.message}")
-            pod.status_reason = failed_wait.reason
-            await pod.fail(f"SchedulingGated: {failed_wait.message}")
-        else:
-            pod.is_scheduled = True
-
-    async def _wait(self, pod: Pod) -> _FailedWait | None:
-        """Wait for the pod's `wait-for` conditions, and then for each object that its scheduling gate waits for.
-
-        Return None once the pod can be scheduled, or the reason why it never can.
-        """
-        timeout_ms = pod.spec.requested.conditions_timeout_ms
-        # Or a short timeout could fail a pod whose conditions are met, or before it is known what the pod waits for.
-        await pod.until_conditions_judged()
-        try:
-            async with asyncio.timeout(None if timeout_ms is None else timeout_ms / 1000):
-                await pod.conditions_met.wait()
-        except TimeoutError:
-            awaited = pod.awaited or "its conditions"
-            return _FailedWait("WaitTimedOut", f"has waited {to_text(timeout_ms or 0)} for {awaited}")
-        # Wait under the pod's name, or `explain` would take this machine for the waiter.
-        owner = Owner(pod.name, pod.identity.uid)
-        k = self._k.in_namespace(pod.identity.namespace).as_pod(base=pod.name, owner=owner, shared=False)
-        for wait in pod.scheduling_gate.waits:
-            timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
+    @asynccontextmanager
+    async def running(self, cluster: LocalCluster) -> AsyncIterator[None]:
+        """Run the parts during the block."""
+        self.kubelet.apply(cluster)
+        parts = self._parts
+        runs = [part.run for part in (*parts.of_every_replica, *parts.of_leader, self._gates, self._follower)]
+        runs += [parts.attempt_cache.run, parts.heartbeat.run, parts.lease_guard.run]
+        runs += [
+            parts.scheduling_gates.run_without_redis,
+            self._let_pods_start,
+            lambda: self._end_when_hopeless(cluster),
+        ]
+        logger = logging.getLogger("konductor_core.controller")
+        logger.addHandler(self._log)
+        async with self._store:
+            tasks = [asyncio.create_task(keep_running(run, "a part of the controller")) for run in runs]
             try:
-                holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
-                # For a keyed object, the pod's `run` annotation is the default key.
-                ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.requested.run))
-                handle = getattr(k, wait.kind.key)(ref.name, key=ref.key or None)  # such as `k.barrier(name)`
-                await handle.wait(timeout, **holder)
-            except KonductorError as error:
-                return _FailedWait("WaitTimedOut" if isinstance(error, WaitTimeout) else "WaitFailed", error.message)
+                yield
+            finally:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks, timeout=_CANCEL_TIMEOUT_S)
+                logger.removeHandler(self._log)
+
+    async def _let_pods_start(self) -> None:
+        """Let containers start once the first pods are judged, and the barriers know who is going to arrive.
+
+        Each start of a process blocks the event loop. A Job could reach its deadline before it is known what its pod
+        waits for.
+        """
+        await self.settle(_START_TIMEOUT_S)
+        self.kubelet.may_start.set()
+
+    async def raise_error(self) -> None:
+        """Wait for an error that no retry repairs, and raise it."""
+        raise await asyncio.shield(self._log.error)
+
+    async def settle(self, timeout_s: float) -> None:
+        """Do now what the parts have put off, such as the arrival of the last pod. Give up after the timeout."""
+        with suppress(TimeoutError, Unavailable):
+            async with asyncio.timeout(timeout_s):
+                await self._flush()
+                await self._follower.read_all()
+                await self._flush()
+
+    async def end(self, stopped_pods: Iterable[RunningPod], timeout_s: float) -> None:
+        """Leave nothing of the run in effect in Redis. Call this once all pods have ended."""
+        # Or an external Redis would show the pods that were stopped with the run as failures that need a repair.
+        for pod in stopped_pods:
+            self._cache.pods.put(ObjectRef("Pod", pod.spec.namespace, pod.name), None)
+        await self.settle(timeout_s)
+        with suppress(TimeoutError, Unavailable):  # without Redis, the holds expire by their TTL
+            async with asyncio.timeout(timeout_s):
+                await self._end_holds()
+                await self._parts.heartbeat.end_unneeded()
+                await self._follower.read_all()
+
+    async def _flush(self) -> None:
+        quiet_checks = 0
+        while quiet_checks < _QUIET_CHECKS:
+            await asyncio.sleep(_CHECK_PAUSE_S)
+            busy_queues = [queue for queue in self._queues if queue.flush()]
+            quiet_checks = 0 if busy_queues or self._api.is_delivering else quiet_checks + 1
+
+    async def _end_holds(self) -> None:
+        """End the holds of the run whose Job or barrier has not ended them."""
+        for namespace in {namespace for namespace, _ in self._own_holds}:
+            listed: dict[str, holds.TendedHold] = {}
+            await self._store.run(holds.list_holds(namespace, listed))
+            for hold in listed.values():
+                if (namespace, hold.holder) in self._own_holds:
+                    await self._store.run(holds.renew(hold))
+                    await self._store.run(holds.conclude(hold, "Unknown"))
+
+    def _pod_changed(self, key: ObjectRef, body: Body) -> None:
+        pod = Pod.of(body)
+        if pod.hold:
+            self._own_holds.add((pod.lock_namespace, pod.hold))
+        self._labels_by_end[f"pod {pod.uid} has ended"] = self.kubelet.pods[key].label
+        self._cache.pods.put(key, pod)
+
+    def _observe(self, ref: ObjectRef, status: Status | None) -> None:
+        """Pass the snapshot of an object or a key to the parts, and to the output."""
+        self._parts.note(ref, status)
+        if ref.key:
+            return
+        may_evaluate = ref not in self._objects.existing and ref.namespace in self._documents.namespaces.names
+        # The owner is "cli" if no custom resource owns the object. With None, a Gate is not evaluated.
+        self._gates.note(ref, status if may_evaluate and status and status.owner == "cli" else None)
+        if status:
+            self._objects.note(status)
+
+    def _unknown_state(self, target: ObjectRef) -> ObservedState | None:
+        """Return the state of an object that only a cluster could judge, and None for any other."""
+        if target.kind not in STATES:
+            return ObservedState("a local run cannot judge its kind", remedy=_REMEDY)
+        service = self._api.objects.get(target) if target.kind == "Service" else None
+        if service and service_state(service) == NO_ENDPOINTS and not KubeObject(service).spec.get("selector"):
+            return ObservedState("a local run cannot judge a Service without a selector", remedy=_REMEDY)
         return None
 
-    async def _watch_main_containers(self, pod: Pod) -> None:
-        """Arrive for a pod once its main containers (annotation `main-container`) succeed, even if others run on."""
-        main_states = [pod.containers.get(name) for name in pod.spec.requested.main_containers]
-        if main_states and await pod.until(lambda: all(state and state.succeeded for state in main_states)):
-            await self.arrivals.report([pod])
+    def _note_unmet(self, key: ObjectRef, unmet: list[Unmet]) -> None:
+        """Give a pod the conditions of its `wait-for` that are not met, and print them if they are new."""
+        pod = self.kubelet.pods[key]
+        is_news = has_changed(pod.unmet, unmet)
+        pod.unmet = unmet
+        if unmet and is_news:
+            self._output.say(f"pod {pod.label} waits for {pod.awaited}")
+        self._judged.set()
 
-    async def _watch_grants_once_acquired(self, pod: Pod) -> None:
-        """Watch a pod's leases from when it can have any, so that hundreds of queued pods cost nothing."""
-        acquirer = pod.containers.get(ACQUIRER)
-        if acquirer and not pod.spec.requested.api:
-            await pod.until(lambda: acquirer.succeeded)
-        await self._watch_grants(pod)
+    async def _end_when_hopeless(self, cluster: LocalCluster) -> None:
+        """Check whether the run can still complete, once for all pods that are judged at about the same time."""
+        while await self._judged.wait():
+            await asyncio.sleep(_HOPELESS_PAUSE_S)
+            self._judged.clear()
+            cluster.end_if_hopeless()
 
-    async def _watch_grants(self, pod: Pod) -> None:
-        """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""
-        if pod.spec.requested.on_lost == "continue":
-            return
-        lost = await _until_grant_lost(pod)
-        if pods.Pod.of(pod_body(pod)).lease_use.has_released:  # it needs its leases no more
-            return
-        pod.stop_mark = pod.stop_mark or LEASE_LOST
-        # `stop_after_loss` returns the decision to delete the pod, or None while a signal is enough. It is asked again
-        # below, because the answer depends on the state of the pod's containers.
-        if not stop_after_loss(pods.Pod.of(pod_body(pod))):
-            # In a cluster, the keeper sends this signal. Local containers cannot signal each other.
-            self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
-            pod.terminate()
-        while not (stop := stop_after_loss(pods.Pod.of(pod_body(pod)))):  # noqa: ASYNC110 - its keeper may end first
-            await asyncio.sleep(_POLL_S)
-        self._say(f"pod {pod.label} has lost {lost}: it is deleted")
-        await pod.evict(stop)
-
-    async def _clean_up(self, pod: Pod) -> None:
-        """Release the leases of a pod that has ended, arrive for it, and delete its volumes."""
-        try:
-            for line in await asyncio.to_thread(self._objects.release, pod.identity.uid):
-                self._say(f"{line} (pod {pod.label} has ended)")
-        except KonductorError as error:
-            if not self._is_over():
-                self._say(f"the leases of pod {pod.label} could not be released: {error}")
-        else:
-            await self._publish(pod)
-        await self.arrivals.report([pod])
-        if not self._keep:
-            await asyncio.to_thread(pod.remove_volumes)
-
-
-async def _until_grant_lost(pod: Pod) -> str:
-    """Wait until the pod's keeper marks a lease as lost, and return the name of that lease."""
-    while True:
-        await asyncio.sleep(_POLL_S)
-        folder = pod.shared(VOLUME_NAME)
-        if folder is not None:
-            lost = await asyncio.to_thread(_lost_grant, folder)
-            if lost:
-                return lost
-
-
-def _lost_grant(folder: Path) -> str:
-    """Return a lease that the pod's keeper has marked as lost, such as `semaphore-load`; empty if there is none.
-
-    `folder` is the volume that the keeper shares with the app. It has a file `state` for each lease.
-    """
-    grants = folder / "grants"
-    for state_file in sorted(grants.rglob("state")):
-        if state_file.read_text(encoding="utf-8").strip() == "lost":
-            return str(state_file.parent.relative_to(grants))
-    return ""
+    def _say_reclaimed(self, ref: ObjectRef, event: Event) -> None:
+        if label := self._labels_by_end.get(event.detail or ""):
+            lock = self._documents.namespaces.label(ref._replace(key=event.key or ""))
+            self._output.say(f"{lock}: released what {event.holder} still held (pod {label} has ended)")

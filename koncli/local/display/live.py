@@ -129,7 +129,7 @@ class LiveView(LinesView):
         """List the objects, those that are full and waited for first."""
         columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True))
         rows = []
-        statuses = dict(self._objects)  # a copy, because other threads update them
+        statuses = self._objects
         for ref in sorted(statuses, key=lambda ref: (urgency(statuses[ref]), ref))[: self._console.height]:
             status = statuses[ref]
             facts, phase = object_state(status)

@@ -10,12 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.pods.annotations import RUN_DIRECTORY, Annotation
-from konductor_core.pods.parsed_annotations import WHEN_READY
-from konductor_core.pods.plan import Custody, Plan
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.admit import review
-from konductor_webhook.injection.connection import connected_containers
 from konductor_webhook.injection.containers import FILES, FILES_MOUNT, SLIM_IMAGE, VOLUME_NAME, Defaults
 from konductor_webhook.injection.environment import CONNECTION
 from konductor_webhook.injection.inject import inject
@@ -84,12 +81,10 @@ def completions_of(spec: Mapping[str, Any]) -> int | None:
 
 def in_run(pod: Mapping[str, Any], run: str) -> Mapping[str, Any]:
     """Return a pod with `run`, such as tonight's date, as its `run` annotation. An empty `run` changes nothing."""
-    return _with_annotations(pod, {Annotation.RUN: run}) if run else pod
-
-
-def _with_annotations(pod: Mapping[str, Any], added: Mapping[str, str]) -> Mapping[str, Any]:
+    if not run:
+        return pod
     metadata = mapping(pod, "metadata")
-    annotations = {**mapping(metadata, "annotations", "metadata."), **added}
+    annotations = {**mapping(metadata, "annotations", "metadata."), Annotation.RUN: run}
     return {**pod, "metadata": {**metadata, "annotations": annotations}}
 
 
@@ -107,7 +102,7 @@ def inject_into(
     if not isinstance(spec, Mapping):
         return pod
     defaults = replace(_DEFAULTS, namespace=namespace)
-    injected = _inject_with_keeper({**pod, "spec": {**spec, "hostNetwork": True}}, defaults, job)
+    injected = inject({**pod, "spec": {**spec, "hostNetwork": True}}, defaults, job).pod
     # Drop `hostNetwork` again unless the user wrote it, and the volume with the connection's files (see `_adapted`).
     local_spec = {name: value for name, value in injected["spec"].items() if name != "hostNetwork" or name in spec}
     local_spec["volumes"] = [volume for volume in named(local_spec, "volumes") if volume != FILES]
@@ -123,30 +118,6 @@ def inject_into(
                 containers.append(_adapted(container, added=True))
         local_spec[key] = containers
     return {**injected, "spec": local_spec}
-
-
-def _inject_with_keeper(pod: Mapping[str, Any], defaults: Defaults, job: PodJob) -> Mapping[str, Any]:
-    """Inject as the webhook does, but give a keeper also to a pod that acquires with `sidecar: "false"`.
-
-    In a cluster, the controller acquires for such a pod (`Custody.BOUND`). The runner acquires for no pod, so the pod
-    would run without its permits. The pod is first validated as it is written.
-    """
-    injection = inject(pod, defaults, job)
-    plan = Plan.of(injection.requested)
-    if plan.custody is not Custody.BOUND:
-        return injection.pod
-    connected_names = connected_containers(pod, injection.requested, defaults.namespace, defaults.connect)
-    keeper_annotations: dict[str, str] = {
-        Annotation.CONNECT: ",".join(connected_names) or "none",  # the sidecar must not change who is connected
-        Annotation.SIDECAR: "true",
-        Annotation.WAIT_MODE: "schedule",
-        Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
-        Annotation.EARLY_RELEASE: "false",
-    }
-    injected = inject(_with_annotations(pod, keeper_annotations), defaults, job).pod
-    if injection.requested.releases_when_ready:  # the runner releases, by stopping the keeper
-        return _with_annotations(injected, {Annotation.SIDECAR: "false", Annotation.EARLY_RELEASE: WHEN_READY})
-    return injected
 
 
 def _local_args(args: Sequence[str]) -> list[str]:

@@ -39,6 +39,7 @@ from konductor_core.check.check import check
 from konductor_core.check.documents import split_files
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.reader import read_pipeline
+from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
@@ -49,7 +50,6 @@ from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, job_labels
 from konductor_core.values.names import check_name
-from konductor_core.values.selectors import with_owner
 from konductor_webhook.injection.environment import NO_JOB, PodJob
 
 if TYPE_CHECKING:
@@ -160,6 +160,15 @@ class Documents:
         )
 
     @property
+    def followed_namespaces(self) -> list[str]:
+        """The `used_namespaces`, and those that the conditions of pods and Gates name."""
+        conditions = [condition for pod in self.pod_specs for condition in pod.requested.conditions]
+        for manifest in self.objects:
+            conditions += getattr(manifest.spec, "conditions", ())
+        named = {reference_of(condition, self.namespaces.names[0]).namespace for condition in conditions}
+        return list(dict.fromkeys((*self.used_namespaces, *sorted(named))))
+
+    @property
     def left_out(self) -> str:
         """The objects that are left out, by kind: `Service web, db; ServiceAccount etl`."""
         return "; ".join(f"{kind} {', '.join(names)}" for kind, names in self.skipped.items())
@@ -263,7 +272,8 @@ class Documents:
         template_path = f"{path}.spec.template".removeprefix(".")
         if template := self._template(spec, where, template_path):
             uid = str(uuid.uuid4())
-            scheduled = _scheduled_time(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
+            stamp = _mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED)
+            scheduled = _scheduled_time(stamp)
 
             def injected_template(index: int | None) -> Fields:
                 """Return the pod of a completion index, with its labels and the webhook's containers."""
@@ -280,7 +290,9 @@ class Documents:
                 replace(
                     job,
                     annotations=annotations,
-                    labels=with_owner(labels, cron_job),
+                    labels=labels,
+                    cron_job=cron_job,
+                    scheduled=str(stamp or ""),
                     dated_run=DatedRun.of(job.pod.labels, annotations) if cron_job else None,
                     pod_at=lambda index: read_pod(injected_template(index), restart_policies),
                 )

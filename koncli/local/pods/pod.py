@@ -1,13 +1,13 @@
 """Runs one pod of a local run in Kubernetes' order: the init containers and sidecars one by one, then the app.
 
 The *app* containers are those in the spec's `containers`. A *sidecar* is an init container that runs as long as the
-pod. One of them may be Konductor's *keeper*, which renews the pod's *leases*: its granted locks and permits. The
-*grace* is the pod's `terminationGracePeriodSeconds`. A variable `run` is a `ContainerRun`: the state of one container.
+pod. The *grace* is the pod's `terminationGracePeriodSeconds`. A variable `run` is a `ContainerRun`: the state of one
+container.
 
 A pod can be ended early in four ways:
 
 - `fail`: it has failed for a reason of its own, such as its deadline.
-- `evict`: Konductor deletes it, for example because it has lost a lease.
+- `evict`: Konductor deletes it, for example because it has lost a lock.
 - `stop`: its owner or the runner deletes it.
 - `kill`: the runner ends it without grace.
 """
@@ -26,12 +26,12 @@ from koncli.local.containers.isolation import NOT_RUNNABLE
 from koncli.local.containers.probes import Prober
 from koncli.local.containers.process import Exit, Process
 from konductor_core.errors import KonductorError
-from konductor_core.pods.annotations import ACQUIRER, KEEPER
+from konductor_core.pods.annotations import ACQUIRER
 from konductor_core.pods.plan import Plan
 from konductor_core.values.durations import to_text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable, Coroutine, Mapping
     from pathlib import Path
 
     from koncli.local.containers.actions import Launcher
@@ -41,8 +41,6 @@ if TYPE_CHECKING:
     from koncli.local.pods.values import Identity
     from koncli.local.pods.volumes import PodVolumes
     from konductor_core.conditions.wait_for import Unmet
-    from konductor_core.rules.lifecycle.decisions import Stop
-    from konductor_core.values.origins import PastWait
 
 LAST_LINES = 12
 """Lines of output kept per container, to show why it failed."""
@@ -112,16 +110,14 @@ class Pod:
         self.phase = PENDING
         self.reason = ""
         """Why it was ended early, such as `DeadlineExceeded`. Empty if it was not."""
-        self.status_reason = ""
-        """The `status.reason` that it would have in a cluster, such as `WaitTimedOut`. Empty if it has none."""
-        self.deleted = False
-        """True if it was stopped before it ended by itself."""
+        self.is_expired = False
+        """True once its `activeDeadlineSeconds` have passed."""
+        self.deleted_at: float | None = None
+        """When it was stopped, if that was before it ended by itself."""
         self.evicted = False
         """True if Konductor has deleted it."""
         self.stop_mark = ""
         """The value of its annotation `stopped`: why Konductor has deleted or signalled it."""
-        self.has_released = False
-        """True once a pod with `early-release: ready` has been ready, and so has given up its leases."""
         self.started: float | None = None
         """When it began to wait for scheduling or to run, in monotonic seconds like `ended`."""
         self.ended: float | None = None
@@ -132,27 +128,21 @@ class Pod:
         self._running: dict[str, Process] = {}
         """The processes of the running containers, by name."""
         self._stopping = asyncio.Event()
-        self._changed = asyncio.Event()
-        self._are_waits_ended = False
-        self._expired = False
-        """True once its `activeDeadlineSeconds` have passed."""
+        self._scheduled = asyncio.Event()
         self._grace_ms = spec.grace_ms
         self.scheduling_gate = Plan.of(spec.requested).scheduling_gate
         """What must happen before the pod is scheduled."""
-        # Locks do not count here: in a local run, a pod's own containers acquire them.
-        self.gated = bool(self.scheduling_gate.conditions or self.scheduling_gate.waits)
-        """True while the scheduling gate holds it back."""
-        self.is_scheduled = not self.gated
-        """True once it has passed the scheduling gate. It stays False for a pod that has ended behind the gate."""
+        self.gated = any((self.scheduling_gate.conditions, self.scheduling_gate.waits, self.scheduling_gate.acquires))
+        """True until the controller has removed its scheduling gate."""
         self.unmet: list[Unmet] = []
         """The conditions of `wait-for` that were not met when they were last judged."""
-        self.waited: list[PastWait] = []
-        """Its waits for conditions of `wait-for` that have ended, for its history."""
-        self.conditions_judged = asyncio.Event()
-        self.conditions_met = asyncio.Event()
-        if not self.scheduling_gate.conditions:
-            self.conditions_judged.set()
-            self.conditions_met.set()
+        self.on_change: Callable[[], None] = lambda: None
+        """Called when its state has changed, before its workload is told."""
+
+    @property
+    def deleted(self) -> bool:
+        """True if it was stopped before it ended by itself."""
+        return self.deleted_at is not None
 
     @property
     def awaited(self) -> str:
@@ -191,11 +181,7 @@ class Pod:
     def ready(self) -> bool:
         """True while all its app containers and sidecars run and pass their readiness probes."""
         runs = [run for run in self.containers.values() if run.container in self.spec.apps or run.container.sidecar]
-        return (
-            self.phase == RUNNING
-            and not self.stopping
-            and all(run.ready or self._is_released_keeper(run) for run in runs)
-        )
+        return self.phase == RUNNING and not self.stopping and all(run.ready for run in runs)
 
     @property
     def has_worked(self) -> bool:
@@ -233,7 +219,7 @@ class Pod:
             deadline_task.cancel()
         await self._stop_sidecars(sidecar_tasks)
         self.ended = time.monotonic()
-        self._set_phase(SUCCEEDED if self._all_succeeded() and not self._expired else FAILED)
+        self._set_phase(SUCCEEDED if self._all_succeeded() and not self.is_expired else FAILED)
 
     async def fail(self, reason: str) -> None:
         """Fail the pod with a reason: TERM to every app and init container, KILL after the grace."""
@@ -246,38 +232,22 @@ class Pod:
         }
         await asyncio.gather(*(self._end_container(name, process) for name, process in non_sidecars.items()))
 
-    async def evict(self, stop: Stop) -> None:
-        """Carry out Konductor's decision to delete the pod."""
+    async def evict(self, reason: str, *, is_expired: bool) -> None:
+        """Carry out Konductor's decision to delete the pod, or to stop it by a deadline that `is_expired`."""
         self.evicted = True
-        # `is_marked` says whether the pod gets the annotation `stopped`.
-        if stop.is_marked and not self.stopping:
-            self.stop_mark = stop.reason
-        await self.fail(stop.reason)
+        self.is_expired = is_expired
+        await self.fail(reason)
 
-    async def until_conditions_judged(self) -> None:
-        """Wait until the conditions of its `wait-for` were judged once.
+    def schedule(self, annotations: Mapping[str, str]) -> None:
+        """Let a gated pod start with these annotations, which include the grants of a pod without a sidecar."""
+        self.spec = dataclasses.replace(self.spec, annotations=annotations)
+        self.gated = False
+        self._scheduled.set()
 
-        It first announces a change, because that makes the runner judge the conditions of new pods.
-        """
-        self._announce_change()
-        await self.conditions_judged.wait()
-
-    async def until(self, is_due: Callable[[], bool]) -> bool:
-        """Wait until `is_due` returns True after a change of the pod. Return False after `end_waits`."""
-        while not is_due():
-            if self._are_waits_ended:
-                return False
-            await self._changed.wait()
-        return True
-
-    def end_waits(self) -> None:
-        """End the present and all later waits of `until`, because the pod changes no more."""
-        self._are_waits_ended = True
-        self._changed.set()
-
-    async def until_stopping(self) -> None:
-        """Wait until the pod is being deleted, or has ended."""
-        await self._stopping.wait()
+    async def until_scheduled(self) -> None:
+        """Wait until the pod has no scheduling gate, or is being ended."""
+        if self.gated:
+            await self._unless_stopping(self._scheduled.wait())
 
     def terminate(self) -> None:
         """Send TERM to its app containers, without a KILL after it: they decide whether to end."""
@@ -292,12 +262,12 @@ class Pod:
     async def stop(self, reason: str = "") -> None:
         """Delete the pod. Its containers are ended as by `fail`, and `run` then returns."""
         if not self.stopping:
-            self.deleted = True
+            self.deleted_at = time.monotonic()
         await self.fail(reason)
 
     async def kill(self) -> None:
         """Kill all its containers at once."""
-        self.deleted = True
+        self.deleted_at = self.deleted_at or time.monotonic()
         self._grace_ms = 0
         self._stopping.set()
         await asyncio.gather(*(process.kill() for process in self._running.values()))
@@ -366,7 +336,7 @@ class Pod:
         """Run a sidecar, and restart it until the pod ends."""
         try:
             while await self._run_once(run) is not None:
-                if self._is_released_keeper(run) or not await self._back_off(run):
+                if not await self._back_off(run):
                     return
         finally:
             run.has_started.set()  # also after an unexpected error, or the pod would wait for ever
@@ -434,7 +404,6 @@ class Pod:
 
         def on_ready(ready: bool) -> None:  # noqa: FBT001 - a callback
             run.ready = ready
-            self._release_if_ready()
             self._announce_change()
 
         def say(text: str) -> None:
@@ -450,17 +419,6 @@ class Pod:
         if why:
             say(why)
             await self._end_container(container.name, process)
-
-    def _release_if_ready(self) -> None:
-        """Carry out `early-release: ready`. The keeper releases the pod's leases when it is stopped."""
-        if self.spec.requested.releases_when_ready and self.ready and not self.has_released:
-            self.has_released = True
-            if keeper := self._running.get(KEEPER):
-                keeper.signal(signal.SIGTERM)
-
-    def _is_released_keeper(self, run: ContainerRun) -> bool:
-        """Return whether this is the keeper, stopped by `early-release: ready`. It need not be ready, or restart."""
-        return self.has_released and run.container.name == KEEPER
 
     def _launcher(self, container: Container) -> Launcher:
         """Return a function that makes launches of commands in the surroundings of a started container."""
@@ -509,8 +467,7 @@ class Pod:
 
     async def _fail_at_deadline(self) -> None:
         await asyncio.sleep((self.spec.deadline_ms or 0) / 1000)
-        self._expired = True
-        self.status_reason = "DeadlineExceeded"
+        self.is_expired = True
         await self.fail("DeadlineExceeded")
 
     async def _stop_sidecars(self, tasks: list[asyncio.Task[None]]) -> None:
@@ -526,8 +483,7 @@ class Pod:
         return all(ended is not None and ended.code == 0 for ended in exits)
 
     def _announce_change(self) -> None:
-        self._changed.set()  # ends the present waits of `until`
-        self._changed.clear()
+        self.on_change()
         self._events.changed()
 
     def _set_phase(self, phase: str) -> None:

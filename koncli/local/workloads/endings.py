@@ -60,12 +60,17 @@ def is_final(unmet: Unmet) -> bool:
 
 
 def counts_in_run(job_run: str, dated_run: DatedRun | None, run: str) -> bool:
-    """Return whether a selected Job counts for a pod of `run`. `dated_run` is the run of the Job's CronJob.
+    """Return whether a selected Job counts for a pod of `run`. `dated_run` is the run of the Job's CronJob."""
+    return is_of_run(job_run, run, is_selected=True) or stands_for_run(dated_run, run)
+
+
+def stands_for_run(dated_run: DatedRun | None, run: str) -> bool:
+    """Return whether the one Job of a CronJob with `dated_run` stands for the Job of `run`.
 
     A local run starts all CronJobs at once, so a report on yesterday meets today's extract. The one Job of a CronJob
     therefore stands for the Jobs of all runs that the CronJob can have.
     """
-    return is_of_run(job_run, run, is_selected=True) or bool(dated_run and dated_run.period_of(run))
+    return bool(dated_run and dated_run.period_of(run))
 
 
 class Ending:

@@ -81,7 +81,11 @@ class JobSpec:
     annotations: Mapping[str, str] = field(default_factory=dict)
     """The annotations of the pod template, before their variables are replaced."""
     labels: Mapping[str, str] = field(default_factory=dict)
-    """All that a selector can ask of the Job: its own labels, and its CronJob."""
+    """The labels of the Job itself."""
+    cron_job: str = ""
+    """The name of the Job's CronJob. Empty if it has none."""
+    scheduled: str = ""
+    """The annotation with the time for which a CronJob has scheduled the Job."""
     dated_run: DatedRun | None = None
     """The run of the Job's CronJob, if that run never recurs."""
     pod_at: Callable[[int], PodSpec] | None = None

@@ -103,8 +103,11 @@ class PodOwner(abc.ABC):
         """Empty until the end, and then Complete, Failed or Stopped."""
         self.reason = ""
         """Why it has ended, such as `BackoffLimitExceeded`. May be empty unless it has failed."""
+        self.created = time.monotonic()
         self.started: float | None = None
-        """When it started, in monotonic seconds like `ended`."""
+        """When it started, in monotonic seconds like the other times."""
+        self.decided: float | None = None
+        """When it got its final phase. It has `ended` once its remaining pods have stopped."""
         self.ended: float | None = None
         self.on_change: Callable[[], None] = lambda: None
         """Called when its phase or its count of ended pods changes."""
@@ -122,6 +125,7 @@ class PodOwner(abc.ABC):
         self.started = time.monotonic()
         try:
             self.phase, self.reason = await self._manage_pods()
+            self.decided = time.monotonic()
             self.on_change()
             await self._tasks.stop(f"{self.reference} has ended")
         finally:

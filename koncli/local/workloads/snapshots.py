@@ -9,6 +9,7 @@ from koncli.local.workloads.jobs import Job
 from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.selectors import with_owner
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,10 +35,12 @@ def workload_state_of(workload: Job | Replicas | Pod, services: Services) -> Wor
     if isinstance(workload, Job):
         state = _of_pods("Job", workload.name, workload.spec.pod, workload.pods, services)
         has_deadline = workload.spec.deadline_ms is not None
+        # `wait-timeout` fails only the pods of a CronJob.
+        times_out = bool(workload.spec.cron_job) and workload.spec.pod.requested.conditions_timeout_ms is not None
         return state._replace(
-            labels=workload.spec.labels,
+            labels=with_owner(workload.spec.labels, workload.spec.cron_job),
             dated_run=workload.spec.dated_run,
-            has_time_limit=state.has_time_limit or has_deadline,
+            has_time_limit=has_deadline or times_out,
         )
     state = _of_pods(workload.spec.kind, workload.name, workload.spec.pod, workload.pods, services)
     return state._replace(is_done=workload.available.is_set())
@@ -59,5 +62,4 @@ def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], servi
         run=template.requested.run,
         services=selecting_services,
         is_endless=template.restart_policy == "Always",
-        has_time_limit=template.requested.conditions_timeout_ms is not None,
     )

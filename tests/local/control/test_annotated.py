@@ -172,7 +172,7 @@ def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local
     assert result.code == 1
     assert any("pod told has lost semaphore-s: its containers get TERM" in line for line in result.lines)
     assert "told" in result.said()
-    assert any("pod deleted has lost semaphore-s: it is deleted" in line for line in result.lines)
+    assert re.search(r"pod deleted lost its lease of semaphore/s: .*; the pod is being deleted", result.out)
 
 
 def test_an_outage_of_redis_stops_no_pod_and_fails_no_migration(local: Local, fresh_server) -> None:
@@ -215,4 +215,4 @@ def test_a_signalled_pod_is_deleted_if_its_container_would_be_restarted(local):
     again["spec"] |= {"restartPolicy": "OnFailure", "securityContext": {"runAsUser": 1000}}
     again = annotated(again, acquire_semaphore="s", ttl="15s", on_lost="signal")
     result = local.run(konductor("Semaphore", "s", permits=1), again)
-    assert any("pod again has lost semaphore-s: it is deleted" in line for line in result.lines)
+    assert re.search(r"pod again lost its lease of semaphore/s: .*; the pod is being deleted", result.out)

@@ -28,6 +28,12 @@ def second(**annotations: str) -> Manifest:
     return annotated(job("second", "true", job=NO_RETRY), **annotations)
 
 
+def timing_out(waiter: Manifest) -> Manifest:
+    """Return a Job as a CronJob with a `wait-timeout`, which fails only the gated pods of CronJobs."""
+    waiter["spec"]["template"]["metadata"]["annotations"]["konductor.io/wait-timeout"] = "1s"
+    return waiter | {"kind": "CronJob", "spec": {"schedule": "@hourly", "jobTemplate": {"spec": waiter["spec"]}}}
+
+
 def test_a_waiter_that_fails_before_the_job_of_a_broken_index_is_not_blamed(local: Local) -> None:
     # Index 1 fails for good. The end of index 0 has that reported, while index 2 keeps the Job running.
     script = f"case $JOB_COMPLETION_INDEX in 0) {until_file('go')};; 1) echo broken; exit 9;; *) {FOREVER};; esac"
@@ -46,14 +52,14 @@ def test_a_waiter_that_fails_before_the_job_of_a_broken_index_is_not_blamed(loca
 
 def test_a_waiter_that_times_out_behind_a_slow_job_is_the_cause_itself(local: Local) -> None:
     first = job("first", FOREVER, terminationGracePeriodSeconds=1)
-    result = local.run(first, second(wait_for="job/first", wait_timeout="1s"))
-    assert "FAILED job/second: BackoffLimitExceeded" in result.lines[-1]
+    result = local.run(first, timing_out(second(wait_for="job/first")))
+    assert re.search(r"FAILED job/second-\d+: BackoffLimitExceeded", result.lines[-1])
     assert "waited in vain for job/first" in result.lines[-1]
 
 
 def test_a_waiter_that_times_out_at_a_missing_job_is_told_so(local: Local) -> None:
-    result = local.run(second(wait_for="job/absent", wait_timeout="1s"))
-    assert "FAILED job/second: BackoffLimitExceeded" in result.lines[-1]
+    result = local.run(timing_out(second(wait_for="job/absent")))
+    assert re.search(r"FAILED job/second-\d+: BackoffLimitExceeded", result.lines[-1])
     assert "job/absent" in result.lines[-1]
 
 
@@ -94,19 +100,19 @@ def test_explain_follows_a_job_that_gave_up_behind_its_gate_to_the_failure(
 ) -> None:
     waiter = second(wait_for="job/first", arrive_barrier="staged")
     if limit == "wait-timeout":
-        waiter["spec"]["template"]["metadata"]["annotations"]["konductor.io/wait-timeout"] = "1s"
+        waiter = timing_out(waiter)
     else:
         waiter["spec"]["activeDeadlineSeconds"] = 1
     args = ("--stay", "--redis-url", k.settings.redis_url, "-n", k.namespace)
     third = annotated(job("third", "true"), wait_barrier="staged")
     first = job("first", f"{until_file('go')}; exit 9", job=NO_RETRY)
     run = local.start(konductor("Barrier", "staged", expected=1), first, waiter, third, args=args)
-    assert run.wait_for("barrier/staged cannot open").endswith("second has failed in its wait for job/first\n")
+    assert re.search(r"second\S* has failed in its wait for job/first$", run.wait_for("barrier/staged cannot open"))
     (local.folder / "go").touch()
     run.wait_for("has failed (container main: exit code 9)")
     wait_until(lambda: len(k.stuck().causes) == 1)  # the list of gated pods follows in the runner's next round
     (cause,) = k.stuck().causes
-    assert ("job/first has failed" in cause.text, cause.blocks[0].name) == (True, "second"), cause
+    assert ("job/first has failed" in cause.text, cause.blocks[0].name.partition("-")[0]) == (True, "second"), cause
 
 
 def test_a_key_that_a_later_wait_creates_knows_who_is_missing(local: Local, k: Konductor) -> None:

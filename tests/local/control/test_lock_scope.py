@@ -1,21 +1,20 @@
 """Local runs of pods with `acquire-for`, and of pods without a sidecar."""
 
-import asyncio
 import json
 from signal import SIGTERM
 from unittest.mock import Mock
 
 import pytest
 
-from koncli.local.containers.process import Exit
-from koncli.local.control.controller import LocalController
 from koncli.local.display.view import rows
 from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.errors import InvalidInput
 from tests.local.control.annotated import annotated
+from tests.local.control.staged import staged
 from tests.local.manifests.reading import read
-from tests.local.running import PATIENCE, container, deployment, job, konductor
+from tests.local.running import container, deployment, job, konductor
+from tests.support.servers import eventually
 
 GRANTS = "/var/run/konductor/grants"
 FOR_MIGRATE = {"acquire_mutex": "m", "acquire_for": "migrate"}
@@ -46,7 +45,7 @@ def test_a_crashing_migration_gives_way_after_its_start_timeout(local):
     only_first_pod_fails = f"cd {local.folder}; test -e first || echo $HOSTNAME > first; ! grep -q $HOSTNAME first"
     result = local.run(konductor("Mutex", "m"), shop(only_first_pod_fails, start_timeout="1s"))
     assert result.code == 0, result
-    assert result.out.count("keeps permits from others and cannot start: it is deleted") == 1
+    assert result.out.count("holds mutex/m, which others need") == 1
     assert "still held" not in result.out
 
 
@@ -60,16 +59,15 @@ def test_a_migration_that_ignores_term_keeps_its_lock_until_it_ends(local):
     assert "released" in str(result.said("konductor-keeper")), result
 
 
-async def test_on_lost_ends_with_the_release(tmp_path):
-    pod = unstarted_pod(tmp_path, **FOR_MIGRATE)
-    for init in pod.spec.init:
-        pod.containers[init.name].exit = Exit(0)
+async def test_on_lost_ends_with_the_release(any_server, tmp_path):
+    manifest = job("j", "true", init=[container("true", "migrate")], securityContext={"runAsUser": 1000})
     (tmp_path / "grants/mutex-m").mkdir(parents=True)
     (tmp_path / "grants/mutex-m/state").write_text("lost")
-    pod.shared = lambda _: tmp_path
-    controller = LocalController(Mock(), Mock(), Mock(), lambda: False, keep=True)
-    await asyncio.wait_for(controller._watch_grants(pod), PATIENCE)
-    assert not pod.stopping
+    async with staged(any_server, tmp_path, annotated(manifest, on_lost="signal", **FOR_MIGRATE)) as run:
+        pod = run.pod("j")
+        pod.shared = Mock(return_value=tmp_path)
+        await eventually(lambda: pod.shared.call_count > 1 or pod.stop_mark, "the state has been read")
+        assert not pod.stop_mark
 
 
 def test_the_timeline_counts_a_covered_init_container_as_work(tmp_path):
@@ -94,7 +92,7 @@ def test_pods_without_a_sidecar_hold_their_slot_from_the_first_container_to_the_
 @pytest.mark.parametrize("given, on_lost", [({}, "delete-pod"), ({"on_lost": "continue"}, "continue")])
 def test_a_pod_without_a_sidecar_keeps_its_on_lost_and_waits_unscheduled(tmp_path, given, on_lost):
     pod = unstarted_pod(tmp_path, acquire_mutex="m", wait_barrier="b", sidecar="false", **given)
-    assert (pod.spec.requested.on_lost, pod.gated, pod.spec.requested.keeper) == (on_lost, True, True)
+    assert (pod.spec.requested.on_lost, pod.gated, pod.spec.requested.keeper) == (on_lost, True, False)
 
 
 def test_a_pod_without_a_sidecar_is_refused_as_in_a_cluster(tmp_path):
@@ -124,4 +122,4 @@ def test_a_replica_that_crashes_before_it_is_ready_gives_way(local):
     replicas = starting_in_turn(local.folder, only_first_pod_fails, start_timeout="1s")
     result = local.run(konductor("Mutex", "m", maxHold="10m"), replicas)
     assert result.code == 0, result
-    assert result.out.count("keeps permits from others and cannot start: it is deleted") == 1
+    assert result.out.count("holds mutex/m, which others need") == 1

@@ -1,14 +1,10 @@
 """A local run stops the pods that the controller would stop."""
 
-import asyncio
 import json
 from unittest.mock import Mock
 
-import pytest
-
 from koncli.local.containers.process import Exit
 from koncli.local.control.bodies import pod_body
-from koncli.local.control.controller import LocalController
 from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.pods.annotations import KEEPER
@@ -17,46 +13,15 @@ from konductor_core.rules.schedules import SCHEDULED
 from tests.local.control.annotated import annotated
 from tests.local.manifests.reading import read
 from tests.local.running import job, konductor
-from tests.support.servers import eventually
-
-RULES = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [143]}}]
-SIGNALLED = "pod p has lost mutex-m/k: its containers get TERM"
-DELETED = "pod p has lost mutex-m/k: it is deleted"
 
 
-def running_pod(folder, **container):
+def running_pod(folder):
     """Return a pod whose keeper and app count as running. It has no processes."""
-    manifest = job("j", "true", container=container, securityContext={"runAsUser": 1000})
+    manifest = job("j", "true", securityContext={"runAsUser": 1000})
     manifest = annotated(manifest, acquire_mutex="m/k", arrive_barrier="b", on_lost="signal")
     pod = Pod(Identity("p", "default", "uid", "node"), read(folder, json.dumps(manifest)).jobs[0].pod, Mock(), Mock())
     pod.containers[KEEPER].phase = pod.containers["main"].phase = "running"
     return pod
-
-
-@pytest.mark.parametrize(
-    "container, keeper_states, expected",
-    [
-        pytest.param({}, [("running", 0)], [SIGNALLED], id="a signal is enough"),
-        pytest.param({}, [("running", 1)], [DELETED], id="the keeper has restarted"),
-        pytest.param({}, [("ended", 0)], [DELETED], id="the keeper is down"),
-        pytest.param({}, [("running", 0), ("running", 1)], [SIGNALLED, DELETED], id="the keeper restarts later"),
-        pytest.param({"restartPolicy": "OnFailure"}, [("running", 0)], [DELETED], id="the container's own policy"),
-        pytest.param({"restartPolicy": "Never", "restartPolicyRules": RULES}, [("running", 0)], [DELETED], id="rules"),
-    ],
-)
-async def test_on_lost_signal_deletes_a_pod_that_a_signal_may_not_stop(tmp_path, container, keeper_states, expected):
-    pod, said = running_pod(tmp_path, **container), []
-    (tmp_path / "grants/mutex-m/k").mkdir(parents=True)
-    (tmp_path / "grants/mutex-m/k/state").write_text("lost")
-    pod.shared = lambda _: tmp_path
-    controller = LocalController(Mock(), Mock(), said.append, lambda: False, keep=True)
-    watching = asyncio.create_task(controller._watch_grants(pod))
-    for lines, state in enumerate(keeper_states):
-        pod.containers[KEEPER].phase, pod.containers[KEEPER].restarts = state
-        await eventually(lambda lines=lines: len(said) > lines or watching.done(), "the decision")
-    watching.cancel()
-    assert (said, pod.stopping) == (expected, DELETED in expected)
-    assert Attempt.of(pod_body(pod)).lost_lease
 
 
 def test_a_sidecar_that_is_killed_after_the_app_is_not_reported_as_the_cause(tmp_path):
@@ -73,7 +38,7 @@ def test_a_pod_that_cannot_start_gives_way_after_its_start_timeout(local):
     until_held = "until koncli mutex status m | grep -q stuck; do sleep 0.2; done"
     other = job("other", f"{until_held}; koncli exec --mutex m -- echo granted; exit 1", job={"backoffLimit": 0})
     result = local.run(konductor("Mutex", "m"), annotated(stuck, acquire_mutex="m", start_timeout="1s"), other)
-    assert any("keeps permits from others and cannot start: it is deleted" in line for line in result.lines), result
+    assert any("holds mutex/m, which others need" in line for line in result.lines), result
     assert "granted" in result.said()
 
 

@@ -2,94 +2,71 @@
 
 import shlex
 import sys
-from contextlib import asynccontextmanager
-from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 import yaml
 
-from koncli.local.control.conditions import LocalWaitForTracker
-from koncli.local.control.observed_states import LocalStateReader
 from koncli.local.display.page import RunSource
-from koncli.local.pipeline import LocalCluster
 from koncli.ui.uses import Use
-from konductor_core import AsyncKonductor
 from konductor_core.errors import Unreadable
 from konductor_core.flows.reading import gated_pods
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.local.control.annotated import annotated
+from tests.local.control.staged import staged
 from tests.local.manifests.reading import read
 from tests.local.running import bare_pod, deployment, job, konductor
 
-MIGRATE = annotated(job("migrate", "echo migrated"), run="$(label:job-name)")
+MIGRATE = annotated(job("migrate", "echo migrated", job={"backoffLimit": 0}), run="$(label:job-name)")
 
 
-@asynccontextmanager
-async def judging(server, folder, wait_for, *runs, jobs=(MIGRATE,)):
-    """Yield a run in which nothing starts, with one waiting pod for each of the `runs`."""
-    pods = [bare_pod(run, "true") for run in runs]
-    for pod, run in zip(pods, runs, strict=True):
-        pod["metadata"]["annotations"] = {"konductor.io/wait-for": wait_for, "konductor.io/run": run}
-    cluster = LocalCluster(read(folder, yaml.safe_dump_all([*jobs, *pods])), {"default": Mock()}, *[Mock()] * 3)
-    async with AsyncKonductor(server.url, namespace="default") as k:
-        said = []
-        conditions = LocalWaitForTracker(k, cluster, said.append)
-
-        async def waiting():
-            await conditions.judge(LocalStateReader(k, cluster))
-            noted = [pod.name for pod in await k.driver.run(gated_pods.read("default"))]
-            assert noted == [pod.name for pod in cluster.pods if not pod.conditions_met.is_set()]
-            return noted
-
-        yield SimpleNamespace(k=k, job=cluster.jobs[0], cluster=cluster, waiting=waiting, said=said)
+def waiters(wait_for, *runs):
+    """Return a pod for each of the runs, with the run as its name."""
+    return [annotated(bare_pod(run, "true"), wait_for=wait_for, run=run) for run in runs]
 
 
-async def test_a_pod_waits_until_the_job_of_its_run_has_succeeded_and_each_state_is_said_once(any_server, tmp_path):
-    async with judging(any_server, tmp_path, "job/migrate", "migrate", "other") as run:
-        for run.job.phase in ("", "", "Failed"):
-            assert await run.waiting() == ["migrate", "other"]
-        run.job.phase = "Complete"
-        assert await run.waiting() == ["other"]
-    assert [line.partition(",")[0] for line in run.said] == [
-        "pod migrate waits for job/migrate: Pending",
-        "pod other waits for job/migrate: not of run other",
-        "pod migrate waits for job/migrate: Failed",
-    ]
+@pytest.mark.parametrize("code, gated, last_states", [(0, ["other"], []), (1, ["migrate", "other"], ["Failed"])])
+async def test_a_pod_waits_for_the_job_of_its_run_and_each_state_is_said_once(
+    any_server, tmp_path, code, gated, last_states
+):
+    async with staged(any_server, tmp_path, MIGRATE, *waiters("job/migrate", "migrate", "other")) as run:
+        assert [pod.name for pod in run.k.driver.run(gated_pods.read("default"))] == ["migrate", "other"]
+        await run.finish(run.cluster.jobs[0].pods[0].name, code=code)
+        assert await run.gated() == gated
+    states = [line.partition("job/migrate: ")[2].partition(",")[0] for line in run.said if "pod migrate waits" in line]
+    assert states == ["Pending", *last_states]
+    assert sum(line.startswith("pod other waits for job/migrate: not of run other") for line in run.said) == 1
 
 
 @pytest.mark.parametrize(
-    "wait_for, phase, waiting",
+    "wait_for, code, gated",
     [
-        ("job[job-name=migrate]:1", "Complete", ["other"]),
-        ("job[job-name=migrate]:1", "Failed", ["migrate", "other"]),
-        ("job[job-name=migrate]:2", "Complete", ["migrate", "other"]),
-        ("job/migrate=Finished", "Failed", ["other"]),
-        ("pod/other={.status.phase}=Pending", "", ["migrate", "other"]),
+        ("job[job-name=migrate]:1", 0, ["other"]),
+        ("job[job-name=migrate]:1", 1, ["migrate", "other"]),
+        ("job[job-name=migrate]:2", 0, ["migrate", "other"]),
+        ("job/migrate=Finished", 1, ["other"]),
+        ("pod/other={.status.podIP}=127.0.0.1", 0, ["migrate", "other"]),
     ],
 )
-async def test_selectors_and_ends_are_judged_and_status_fields_are_not(any_server, tmp_path, wait_for, phase, waiting):
-    async with judging(any_server, tmp_path, wait_for, "migrate", "other") as run:
-        run.job.phase = phase
-        assert await run.waiting() == waiting
-    assert ("cannot judge" in run.said[0]) == ("{" in wait_for)
+async def test_selectors_and_ends_are_judged_and_a_missing_field_is_unmet(any_server, tmp_path, wait_for, code, gated):
+    async with staged(any_server, tmp_path, MIGRATE, *waiters(wait_for, "migrate", "other")) as run:
+        await run.finish(run.cluster.jobs[0].pods[0].name, code=code)
+        assert await run.gated() == gated
 
 
 async def test_all_conditions_must_hold_at_once_and_the_run_is_the_key(any_server, tmp_path):
-    async with judging(any_server, tmp_path, "barrier/b, gate/g", "v1", "v2") as run:
-        await run.k.barrier("b").define(1, keyed=True)
-        await run.k.gate("g").define()
-        await run.k.gate("g").open()
-        assert await run.waiting() == ["v1", "v2"]
-        await run.k.gate("g").close()
-        await run.k.barrier("b", key="v1").arrive("a")
-        assert await run.waiting() == ["v1", "v2"]
-        await run.k.gate("g").open()
-        assert await run.waiting() == ["v2"]
-        await run.k.barrier("b", key="v2").arrive("a")
-        assert await run.waiting() == []
+    objects = konductor("Barrier", "b", expected=1, keyed=True), konductor("Gate", "g")
+    async with staged(any_server, tmp_path, *objects, *waiters("barrier/b, gate/g", "v1", "v2")) as run:
+        run.k.gate("g").open()
+        assert await run.gated() == ["v1", "v2"]
+        run.k.gate("g").close()
+        run.k.barrier("b", key="v1").arrive("a")
+        assert await run.gated() == ["v1", "v2"]
+        run.k.gate("g").open()
+        assert await run.gated() == ["v2"]
+        run.k.barrier("b", key="v2").arrive("a")
+        assert await run.gated() == []
 
 
 def test_the_page_has_the_arrows_before_a_pod_starts(tmp_path):
@@ -123,12 +100,11 @@ async def test_the_one_job_of_a_cron_job_counts_for_each_run_of_its_format(any_s
         cron_job("report", "true", "$(scheduled-48h:%Y-%m-%d)"),
         cron_job("monthly", "true", "$(scheduled:%Y-%m)"),
     ]
-    async with judging(any_server, tmp_path, wait_for, "2026-12-14", "v1", jobs=documents) as run:
-        eu, us, report, _ = run.cluster.jobs
-        for awaited in (report, us, eu):
-            assert await run.waiting() == ["2026-12-14", "v1"]
-            awaited.phase = "Complete"
-        assert await run.waiting() == ["v1"]
+    async with staged(any_server, tmp_path, *documents, *waiters(wait_for, "2026-12-14", "v1")) as run:
+        for awaited in ("report", "us", "eu"):
+            assert await run.gated() == ["2026-12-14", "v1"]
+            await run.finish(awaited)
+        assert await run.gated() == ["v1"]
     assert "@" not in "".join(run.said)
 
 
@@ -164,7 +140,6 @@ def test_other_waits_follow_in_init_containers(local):
     "name, annotations, args, code, text",
     [
         ("migrate", {}, (), 1, "FAILED job/migrate"),
-        ("", {"wait_timeout": "1s"}, (), 1, "is never scheduled: has waited 1s for job/migrate"),
         ("", {}, ("--timeout", "3s"), 3, "when the time was over:\n--   job/migrate"),
     ],
 )
@@ -173,6 +148,12 @@ def test_a_wait_in_vain_starts_nothing_and_is_reported(local, *, name, annotatio
     load = annotated(job("load", "echo loaded", job=once), wait_for="job/migrate", **annotations)
     done = local.run(load, *([job(name, "false", job=once)] if name else []), args=args)
     assert (done.code, done.said(), text in done.out) == (code, [], True), done
+
+
+def test_the_pod_of_a_cron_job_fails_at_its_timeout(local):
+    done = local.run(cron_job("load", "echo loaded", wait_for="job/migrate", wait_timeout="1s"))
+    assert (done.code, done.said()) == (1, []), done
+    assert "is never scheduled: has waited 1s for job/migrate" in done.out
 
 
 @pytest.mark.parametrize("wait_for", ["job/migrate=Finished", "job[job-name=migrate]=Finished:1"])
@@ -185,12 +166,15 @@ def test_a_job_that_waits_for_any_end_runs_before_the_failure_ends_the_run(local
     assert (done.code, done.said(), "FAILED job/migrate" in done.out) == (1, ["cleaned"], True), done
 
 
-async def test_a_selector_leaves_out_the_pods_own_job(any_server, tmp_path, monkeypatch):
-    async with judging(any_server, tmp_path, "job[job-name=migrate]:1", "migrate") as run:
-        run.job.phase = "Complete"
-        monkeypatch.setattr(type(run.job), "pods", [run.cluster.bare.pop()])
-        assert await run.waiting() == ["migrate"]
-    assert "matches no Job" in run.said[0]
+async def test_a_selector_leaves_out_the_pods_own_job(any_server, tmp_path):
+    jobs = [job("migrate", "true"), annotated(job("load", "true"), wait_for="job[app=etl]:1", run="v1")]
+    annotated(jobs[0], run="v1")
+    for manifest in jobs:
+        manifest["metadata"]["labels"] = {"app": "etl"}
+    async with staged(any_server, tmp_path, *jobs) as run:
+        assert await run.gated() == [run.pod("load").name]
+        await run.finish("migrate")
+        assert await run.gated() == []
 
 
 def test_a_run_ends_and_says_why_if_its_clean_up_waits_for_a_chain_behind_the_failure(local):
@@ -226,6 +210,6 @@ def test_an_error_that_is_no_outage_ends_the_run_instead_of_being_retried(local)
     script = f"import os, redis; redis.from_url(os.environ['KONDUCTOR_REDIS_URL']).set({key!r}, 'text')"
     done = local.run(
         job("other", shlex.join([sys.executable, "-c", script])),
-        annotated(job("load", "echo loaded"), wait_for="gate/g"),
+        annotated(job("load", "echo loaded"), wait_for="job/other, gate/g"),
     )
     assert (done.code, done.said(), "error: " in done.err) == (Unreadable.exit_code, [], True), done

@@ -1,133 +1,88 @@
-"""A local run stops, releases and deletes at keys, and more than one thing. The pods have no processes."""
+"""A local run releases and ends what is its own, and leaves the rest of its Redis alone."""
 
-import asyncio
-import json
-from contextlib import asynccontextmanager
-from types import SimpleNamespace
-from unittest.mock import AsyncMock, Mock
+import subprocess
+import sys
 
 import pytest
-import yaml
 
-from koncli.local.containers.process import Exit
-from koncli.local.control import holds
-from koncli.local.control.controller import LocalController
-from koncli.local.control.objects import RunObjects
-from koncli.local.pods.pod import Pod
-from koncli.local.pods.values import Identity
-from konductor_core import AsyncKonductor, Konductor
-from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core import Konductor
+from konductor_core.flows.maintenance import namespace_markers
+from konductor_core.flows.protocol import objects
+from konductor_core.flows.reading import origins
+from konductor_core.models import GateSpec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from konductor_core.values.origins import Origin
 from konductor_core.values.process import Owner
 from tests.local.control.annotated import annotated
-from tests.local.manifests.reading import read
+from tests.local.control.staged import staged
 from tests.local.running import job, konductor
 from tests.support.servers import eventually
 
-
-@pytest.fixture
-def k(any_server, monkeypatch):
-    monkeypatch.setattr(holds, "_INTERVAL_S", 0.01)
-    with Konductor(any_server.url, namespace="default") as client:
-        yield client
+KEYED = konductor("Mutex", "m", keyed=True)
+BARRIER = konductor("Barrier", "b", expected=1, timeout="1h", keyed=True)
 
 
-def pod_of(folder, name, **annotations):
-    spec = read(folder, json.dumps(annotated(job(name, "true"), **annotations))).jobs[0].pod
-    return Pod(Identity(name, "default", f"uid-{name}", "node"), spec, Mock(), Mock())
-
-
-def lock(k, pod, key, *, name="m", hold=None):
-    client = k.as_pod(is_hold=bool(hold), owner=Owner(pod, f"uid-{pod}", "node"))
-    return client.mutex(name, key=key).lock(holder=hold or pod, ttl="1h", timeout=0)
-
-
-def queue_rival(k, key):
-    keys = ObjectKeys("default", Kind.MUTEX, "m", key)
-    k.driver.call(AcquireRequest((keys,), (1,), "rival", owner=Owner()).call("wait"))
+def lock(k, key, holder, uid, *, name="m", is_hold=False):
+    client = k.as_pod(is_hold=is_hold, owner=Owner(holder.rpartition("/")[2], uid, "node"))
+    return client.mutex(name, key=key).lock(holder=holder, ttl="1h", timeout=0)
 
 
 def held_keys(k, name="m"):
     return sorted(status.key for status in k.mutex(name).keys().statuses if status.holders)
 
 
-@asynccontextmanager
-async def hold_loop(k, pods):
-    async with AsyncKonductor(k.settings.redis_url, namespace="default") as client:
-        loop = holds.HoldLoop(client, SimpleNamespace(pods=pods, jobs=[]), Mock(), may_stop=True)
-        running = asyncio.create_task(loop.run())
-        try:
-            yield
-        finally:
-            while not running.done():
-                running.cancel()
-                await asyncio.wait({running}, timeout=0.1)
+async def test_an_ended_pod_loses_all_its_keys_and_a_pod_of_another_installation_none(any_server, tmp_path):
+    async with staged(any_server, tmp_path, konductor("Mutex", "l", keyed=True), KEYED, job("j", "true")) as run:
+        pod = run.pod("j")
+        for name in "lm":
+            for key, uid in (("a", pod.identity.uid), ("b", "uid-of-a-namesake"), ("c", pod.identity.uid)):
+                lock(run.k, key, pod.name, uid, name=name)
+        await run.finish("j")
+        await run.end()
+        assert [held_keys(run.k, name) for name in "lm"] == [["b"], ["b"]]
+    assert f"mutex/l/a: released what {pod.name} still held (pod {pod.name} has ended)" in run.said
 
 
-async def test_replace_deletes_each_pod_that_is_superseded_at_any_of_its_keys(k, tmp_path):
-    k.mutex("m").define(keyed=True, on_conflict="Replace")
-    # No rival wants the shared key, which the loop reads before the key of the last pod.
-    pods = [pod_of(tmp_path, name, acquire_mutex=f"m/shared, m/{name}") for name in "abc"]
-    for pod in pods:
-        lock(k, pod.name, "shared", hold="barrier/b")
-        lock(k, pod.name, pod.name)
-    for key in "ac":
-        queue_rival(k, key)
-    async with hold_loop(k, pods):
-        await eventually(lambda: pods[-1].evicted, "the last pod is deleted")
-    assert [pod.stop_mark for pod in pods] == ["Superseded", "", "Superseded"]
+async def test_a_hold_ends_with_its_barrier_or_with_the_run_unless_it_is_anothers(any_server, tmp_path):
+    jobs = [annotated(job(name, "true"), acquire_mutex=f"m/{name}", run=name, hold_until="barrier/b") for name in "ab"]
+    async with staged(any_server, tmp_path, KEYED, BARRIER, *jobs) as run:
+        for key in "abx":
+            lock(run.k, key, f"barrier/b/{key}", f"uid-{key}", is_hold=True).release()
+        lock(run.k, "y", "job/other/12345678", "uid-y", is_hold=True).release()
+        await run.finish("a", "b")
+        assert held_keys(run.k) == ["a", "b", "x", "y"]
+        for key in "ax":
+            run.k.barrier("b", key=key).arrive("test")
+        await eventually(lambda: "a" not in held_keys(run.k), "the hold has ended")
+        await run.end()
+        assert held_keys(run.k) == ["x", "y"]
 
 
-async def test_the_hold_of_each_run_ends_with_its_own_barrier(k, tmp_path):
-    k.mutex("m").define(keyed=True)
-    k.barrier("b").define(1, timeout="1h", keyed=True)
-    pods = [pod_of(tmp_path, run, acquire_mutex=f"m/{run}", hold_until="barrier/b", run=run) for run in "abc"]
-    for run in "abc":
-        lock(k, run, run, hold=f"barrier/b/{run}").release()
-    for run in "ac":
-        k.barrier("b", key=run).arrive("test")
-    async with hold_loop(k, pods):
-        await eventually(lambda: held_keys(k) == ["b"], "two holds have ended")
+async def test_a_run_changes_nothing_that_others_have_left_in_its_namespace(any_server, tmp_path):
+    spec = GateSpec.from_dict({"conditions": [{"type": "Job", "name": "j"}]})
+
+    def define_gate(k, name, owner):
+        k.driver.run(objects.define(ObjectKeys("default", Kind.GATE, name), spec, {}, owner))
+
+    with Konductor(any_server.url, namespace="default") as k:
+        define_gate(k, "earlier", "cli")
+        k.driver.run(origins.publish("default", {"of-cluster": Origin("Pod", "of-cluster", uid="uid")}))
+    async with staged(any_server, tmp_path, konductor("Gate", "own", **spec.to_dict()), job("j", "true")) as run:
+        define_gate(run.k, "of-resource", "cr/uid")
+        await run.finish("j")
+        await run.end()
+        phases = [run.k.gate(name).status().phase for name in ("own", "earlier", "of-resource")]
+        assert phases == ["Open", "Waiting", "Waiting"]
+        published = run.k.driver.run(origins.read("default"))
+        assert (published["of-cluster"].gone_ms, published[run.pod("j").name].is_local) == (0, True)
+        assert not run.k.driver.run(namespace_markers.is_marked("default"))
+        run.objects.delete()
+        assert sorted(name for _, name in run.k.objects()) == ["earlier", "of-resource"]
 
 
-async def test_a_run_can_end_during_the_look_that_ends_a_hold(k, tmp_path):
-    k.mutex("m").define(keyed=True)
-    k.barrier("b").define(1, timeout="1h")
-    pods = [pod_of(tmp_path, "a", acquire_mutex="m/k", hold_until="barrier/b")]
-    lock(k, "a", "k", hold="barrier/b").release()
-    k.barrier("b").arrive("test")
-    async with AsyncKonductor(k.settings.redis_url, namespace="default") as client:
-        loop = holds.HoldLoop(client, SimpleNamespace(pods=pods, jobs=[]), Mock(), may_stop=True)
-        await asyncio.gather(loop.tend(), loop.tend(is_over=True))
-    assert held_keys(k) == []
-
-
-async def test_the_pods_of_a_hold_that_cannot_start_give_way_together(k, tmp_path):
-    k.mutex("m").define(keyed=True)
-    k.barrier("b").define(1, timeout="1h")
-    hold = {"acquire_mutex": "m/k", "hold_until": "barrier/b"}
-    pods = [pod_of(tmp_path, "a", start_timeout="1s", **hold), pod_of(tmp_path, "b", start_timeout="1h", **hold)]
-    for pod in pods:
-        pod.containers["main"].phase, pod.containers["main"].exit = "backoff", Exit(128, error="no such program")
-        lock(k, pod.name, "k", hold="barrier/b")
-    queue_rival(k, "k")
-    async with hold_loop(k, pods):
-        await eventually(lambda: all(pod.evicted for pod in pods), "both pods are deleted")
-
-
-async def test_an_ended_pod_loses_all_its_keys_and_the_run_deletes_only_the_objects_that_it_created(k, tmp_path):
-    k.mutex("earlier").define()
-    manifests = [*(konductor("Mutex", name, keyed=True) for name in "lm"), job("j", "true")]
-    objects = RunObjects(k, read(tmp_path, yaml.safe_dump_all(manifests)))
-    objects.define(use_existing=False)
-    for name in "lm":
-        for holder, key in (("ended", "a"), ("other", "b"), ("ended", "c")):
-            lock(k, holder, key, name=name)
-    pod = pod_of(tmp_path, "ended")
-    pod.run = AsyncMock()
-    async with AsyncKonductor(k.settings.redis_url, namespace="default") as client:
-        await LocalController(client, objects, Mock(), lambda: False, keep=True).run(pod)
-    assert [held_keys(k, name) for name in "lm"] == [["b"], ["b"]]
-    objects.close(delete=True)
-    assert k.objects() == [(Kind.MUTEX, "earlier")]
+@pytest.mark.server
+def test_a_run_needs_no_package_that_only_the_extra_controller_has():
+    missing = dict.fromkeys(("kopf", "kubernetes", "prometheus_client", "cryptography"))
+    script = f"import sys; sys.modules.update({missing}); import koncli.local.cli, koncli.local.runner"
+    subprocess.run([sys.executable, "-c", script], check=True)
