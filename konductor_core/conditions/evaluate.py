@@ -1,7 +1,7 @@
 """Decides whether a Gate opens, from the observed states of the objects that its conditions name. Does no I/O.
 
-The controller and the local runner supply the states. A condition on a missing object is not met yet. A condition that
-can no longer be met, such as the completion of a failed Job, fails the Gate.
+The controller supplies the states. A condition on a missing object is not met yet. A condition that can no longer be
+met, such as the completion of a failed Job, fails the Gate.
 
 Work is *superseded* if a mutex's `onConflict` has skipped or cancelled it. That is no failure that anyone must repair.
 """

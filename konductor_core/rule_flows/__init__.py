@@ -1,4 +1,4 @@
-"""Flows that apply `konductor_core.rules` to the state in Redis, for the controller and `koncli local run`.
+"""Flows that apply `konductor_core.rules` to the state in Redis, for the controller.
 
 A *flow* is a generator that yields the calls to Redis which a driver then performs.
 """

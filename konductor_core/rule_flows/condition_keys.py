@@ -1,4 +1,4 @@
-"""Finds out which key of a keyed resource a condition of `wait-for` means, for the controller and local runs.
+"""Finds out which key of a keyed resource a condition of `wait-for` means, for the controller.
 
 A keyed barrier `loaded` has an independent copy for each key. For a pod with `konductor.io/run: v2` (its *run*),
 `wait-for: barrier/loaded` means the copy with the key `v2`.

@@ -1,4 +1,4 @@
-"""Finds the work that has ended only because other work was superseded, for the controller and local runs.
+"""Finds the work that has ended only because other work was superseded, for the controller.
 
 A Job is *superseded* if a mutex's `onConflict` has skipped or cancelled it in favour of another Job. It is then neither
 done nor failed. If `deploy` is superseded, a Job `smoke-test` that waits for it cannot start, and fails if that wait
@@ -28,7 +28,7 @@ from konductor_core.rules.arrivals.outcomes import fatal_waits, is_job_supersede
 from konductor_core.rules.wait_for.awaited_objects import awaited_state
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.kube_objects import KubeJob, KubeObject
+from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.names import unescaped
 from konductor_core.values.selectors import selector_in, selector_text
 
@@ -50,7 +50,6 @@ __all__ = [
     "judge_hold",
     "state_and_fatal_waits",
     "with_followers",
-    "workload_state",
 ]
 
 
@@ -178,18 +177,6 @@ def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
     redis_keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key)
     yield from note_hold(redis_keys, hold.holder, is_superseded=is_superseded)
     return verdict
-
-
-def workload_state(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[ObservedState]:
-    """Return the observed state of a Pod, a Deployment, or a Job with its `pods`.
-
-    The state shows superseded work and its followers as such. Work that Konductor has stopped is no success.
-    """
-    observed_state, waits = state_and_fatal_waits(kind, body, pods)
-    if not waits:
-        return observed_state
-    is_follower = yield from are_superseded(KubeObject(body).namespace, waits)
-    return observed_state.superseded() if is_follower else observed_state
 
 
 def state_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[ObservedState, tuple[str, ...]]:

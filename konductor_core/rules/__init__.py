@@ -1,4 +1,4 @@
-"""The rules that the controller and `koncli local run` share. They use no Redis, no Kubernetes API and no clock.
+"""The controller's decisions. They use no Redis, no Kubernetes API and no clock.
 
 - `lifecycle/` tells how far a pod has come, and decides when Konductor stops it.
 - `arrivals/` decides which Jobs and pods count at a barrier or a wait group.

@@ -159,19 +159,12 @@ def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
 
 
 @reads
-def arrive_once(
-    keys: ObjectKeys,
-    arrival: str | Participant,
-    request: str,
-    name: str = "",
-    *,
-    exist_ms: int = 0,
-) -> Flow[Arrived | Counted]:
+def arrive_once(keys: ObjectKeys, arrival: str | Participant, request: str, name: str = "") -> Flow[Arrived | Counted]:
     """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
     Calls for the same event have the same `request`. A failed object keeps the arrival for its reopening. Raises
     `NotFound`, `BelowZero`, `Unavailable`.
     """
     if keys.kind is Kind.WAITGROUP:
-        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
-    return (yield from barriers.arrive(keys, arrival, exist_ms, name=name, request=request, has_ended=True))
+        return (yield from waitgroups.done(keys, arrival, 1, 0, name=name, request=request))
+    return (yield from barriers.arrive(keys, arrival, 0, name=name, request=request, has_ended=True))

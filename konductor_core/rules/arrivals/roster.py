@@ -1,8 +1,8 @@
 """Makes the roster of one barrier or wait group: who arrives, whose arrival is withdrawn, who works, who has failed.
 
-The controller and local runs write the roster to Redis. `_GroupCount` makes a roster for each Job, and for each pod
-without a Job, with the rules of `outcomes.py`. `_merged` joins these rosters: where several Jobs or pods attempt the
-same work, the latest one counts. Does no I/O.
+The controller writes the roster to Redis. `_GroupCount` makes a roster for each Job, and for each pod without a Job,
+with the rules of `outcomes.py`. `_merged` joins these rosters: where several Jobs or pods attempt the same work, the
+latest one counts. Does no I/O.
 
 A *participant* is a Job, an index of a Job, or a single pod. A *stand-in* takes the place of a pod that was never seen.
 A *pool* is a Job with several completions and no indexes. To *arrive* is to be counted. A *repeat* is a new attempt at

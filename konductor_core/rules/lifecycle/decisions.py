@@ -5,8 +5,7 @@ which others need and does not start. A *lease* is any granted lock or permit. A
 between them, with `hold-until`. A pod's *keeper* is the sidecar that renews its leases. A *bound* pod has no keeper:
 its leases have no TTL. A *status* is the state of a lock or semaphore, as read from Redis.
 
-The controller and the local runner read the state, and call these functions. `controller.pods.stopping` carries out a
-`Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` does so in a local run.
+The controller reads the state, and calls these functions. `controller.pods.stopping` carries out a `Stop`.
 """
 
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple

@@ -8,7 +8,7 @@ from konductor_core.conditions.evaluate import judge
 from konductor_core.conditions.observed_states import job_state
 from konductor_core.models import Condition, GateSpec
 from konductor_core.pods.annotations import ACQUIRER, STOPPED, SUPERSEDED
-from konductor_core.rule_flows.superseded import are_superseded, workload_state
+from konductor_core.rule_flows.superseded import are_superseded, state_and_fatal_waits
 from konductor_core.rules.arrivals.attempts import Attempt, Exit
 from konductor_core.rules.arrivals.outcomes import fatal_waits
 from konductor_core.values.identity import ObjectRef
@@ -52,9 +52,9 @@ def tries(words, annotations=ARRIVING):
 
 def verdict(condition, body, pods=()):
     condition = Condition.parse(condition)
-    with pytest.raises(StopIteration) as stop:
-        next(workload_state(condition.type, body, pods))
-    result = judge(GateSpec((condition,)), "etl", {ObjectRef(condition.type, "etl", condition.name): stop.value.value})
+    state, waits = state_and_fatal_waits(condition.type, body, pods)
+    assert not waits
+    result = judge(GateSpec((condition,)), "etl", {ObjectRef(condition.type, "etl", condition.name): state})
     return result.phase + " superseded" * result.is_superseded
 
 
