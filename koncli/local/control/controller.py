@@ -165,8 +165,10 @@ class LocalController:
         Each start of a process blocks the event loop. A Job could reach its deadline before it is known what its pod
         waits for.
         """
-        await self.settle(_START_TIMEOUT_S)
-        self.kubelet.may_start.set()
+        try:
+            await self.settle(_START_TIMEOUT_S)
+        finally:  # an error ends the run, which must then be able to stop its pods
+            self.kubelet.may_start.set()
 
     async def raise_error(self) -> None:
         """Wait for an error that no retry repairs, and raise it."""

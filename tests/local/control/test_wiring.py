@@ -2,10 +2,13 @@
 
 import subprocess
 import sys
+from unittest.mock import AsyncMock
 
 import pytest
 
+from koncli.local.control.follower import ObjectFollower
 from konductor_core import Konductor
+from konductor_core.errors import Unreadable
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.flows.protocol import objects
 from konductor_core.flows.reading import origins
@@ -15,7 +18,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin
 from konductor_core.values.process import Owner
 from tests.local.control.annotated import annotated
-from tests.local.control.staged import staged
+from tests.local.control.staged import Staged, staged
 from tests.local.running import job, konductor
 from tests.support.servers import eventually
 
@@ -86,3 +89,14 @@ def test_a_run_needs_no_package_that_only_the_extra_controller_has():
     missing = dict.fromkeys(("kopf", "kubernetes", "prometheus_client", "cryptography"))
     script = f"import sys; sys.modules.update({missing}); import koncli.local.cli, koncli.local.runner"
     subprocess.run([sys.executable, "-c", script], check=True)
+
+
+async def test_an_error_before_the_first_container_ends_the_run_and_blocks_no_stop(any_server, tmp_path, monkeypatch):
+    monkeypatch.setattr(ObjectFollower, "read_all", AsyncMock(side_effect=Unreadable("damaged")))
+    monkeypatch.setattr(Staged, "settle", AsyncMock())
+    async with staged(any_server, tmp_path, job("j", "true")) as run:
+        with pytest.raises(Unreadable):
+            await run.controller.raise_error()
+        was_blocked = not run.controller.kubelet.may_start.is_set()
+        run.controller.kubelet.may_start.set()
+    assert not was_blocked
