@@ -75,10 +75,8 @@ def test_the_pages_lead_from_the_last_job_to_the_failure_and_their_remedy_comple
     run_copied(cause.locator("tr.repair"))
     ends(namespace, "Complete", "fetch", "load", "report")
 
-    page.get_by_role("link", name="Pipeline", exact=True).click()
-
     def ends_at_report():
-        page.reload()  # Redis announces no end of a pod
+        page.goto(address.replace("?", "/pipeline?"))  # Redis announces no end of a pod
         return any(re.match(r"report-\w+was the last: it worked \w+$", step) for step in steps.all_text_contents())
 
     soon(ends_at_report, "the end of the last Job is recorded")
