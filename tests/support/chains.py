@@ -59,8 +59,6 @@ class Chain(NamedTuple):
     """Which night of the pipeline this is. The nights share their CronJobs, and their keyed resources."""
     indexed: str = ""
     """The stage that is an Indexed Job. Each of its two indexes has two tries."""
-    has_deadlines: bool = True
-    """False if `wait-timeout` ends each wait, as in a local run. Else some Jobs need `activeDeadlineSeconds`."""
     selects_by_owner: bool = False
     """True if CronJobs with a run select the Jobs before them by `cronjob/NAME`, and not by label."""
 
@@ -162,7 +160,7 @@ class Chain(NamedTuple):
             annotations |= self._wait(number - 1)
             # Behind its scheduling gate, only the pod of a CronJob fails at its `wait-timeout`.
             is_gated = self.links[number - 1].is_wait_for or self.wait_mode == "schedule"
-            if is_gated and self.has_deadlines and not self.has_cron_jobs:
+            if is_gated and not self.has_cron_jobs:
                 spec["activeDeadlineSeconds"] = self.timeouts[number - 1]
             else:
                 annotations["wait-timeout"] = f"{self.timeouts[number - 1]}s"
