@@ -71,7 +71,7 @@ async def test_the_gate_is_removed_when_the_last_object_opens_and_other_gates_st
     await world.show(part, "barrier/later")
     await world.wait(SOON)
     assert (world.pod("p")["spec"]["schedulingGates"], part.waiting) == ([OTHER_GATE], 0)
-    part._wait_histogram.observe.assert_called_once_with(pytest.approx(2 * CHECK_INTERVAL + SOON, abs=0.1))
+    part._observe_wait.assert_called_once_with(pytest.approx(2 * CHECK_INTERVAL + SOON, abs=0.1))
 
 
 @pytest.mark.parametrize("kind", ["barrier", "waitgroup", "gate", "once"])
