@@ -20,6 +20,7 @@ from koncli.ui.page_reads import PageReader, for_pages
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable
+from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.key_lists import read_key_list
 
 if TYPE_CHECKING:
@@ -100,11 +101,14 @@ class Feed:
         """Return the present state of the namespace, with the keys that are in use, up to a limit.
 
         The arguments add what the feed may have left out: the object or key that is `named`, the keys in use beyond
-        the limit, and the objects and keys whose names have the text `matching`. Raises `Unavailable` if it is not
-        known whether `named` exists.
+        the limit, and the objects and keys whose names have the text `matching`. Raises `Unavailable` in an outage
+        if nothing is known of the namespace, or of `named`.
         """
         partial = self.is_partial
         snapshot = self._live.latest or self._live.objects()
+        if partial and not snapshot.statuses:
+            # The feed notices a silent Redis only after its timeout, and until then the namespace would look empty.
+            self._reader.read(origins.read(self.namespace))
         if named and named.parent not in self._live.unreadable:
             snapshot = self._lookups.with_named(snapshot, named)
         if matching:

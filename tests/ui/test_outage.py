@@ -27,3 +27,16 @@ def test_the_first_page_of_a_held_key_says_that_redis_is_away(fresh_server, monk
     assert "No connection to Redis" in text
     assert "mutex/x/a" in text
     assert "no events from before" not in text
+
+
+@pytest.mark.parametrize("path", ["/other", "/other/pipeline"])
+def test_a_namespace_that_was_never_read_shows_only_the_notice(fresh_server, monkeypatch, path):
+    monkeypatch.setattr("koncli.ui.page_reads.TIMEOUT_SHARE", 0.02)
+    server = fresh_server()
+    with Konductor(server.url, namespace="etl") as k, site(k) as pages:
+        server.pause()
+        page = pages.render(path, {})
+        server.kill()
+    assert page.status == 503
+    assert "No connection to Redis" in text_of(page)
+    assert "so far" not in text_of(page)
