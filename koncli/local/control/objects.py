@@ -46,7 +46,8 @@ class RunObjects:
             alternative = "Redis" if len(self._used_namespaces) > 1 else "namespace with -n"
             raise Denied(
                 f"{places} of {self._client.settings.redis.display} would be changed by this run",
-                hint=f"choose another {alternative}, or allow the change with --use-existing",
+                hint=f"choose another {alternative}, or go on from their present state with --use-existing: "
+                "a barrier that is open then lets its waiters start at once",
             )
         lines = []
         for ref, manifest in self._documents.objects_by_ref.items():
