@@ -135,7 +135,7 @@ class Replay:
         self.activities: list[Activity] = []
         """The result of the replay."""
         self.resets: list[int] = []
-        """The time of each reset."""
+        """The time of each reset. An object that is deleted and created again has been reset too."""
         self.arriving: list[tuple[int, int]] = []
         """For each time that a latch has opened or failed: the time of its first arrival, and of that end."""
         self.limits: list[tuple[int, int]] = []
@@ -155,10 +155,12 @@ class Replay:
             for wait in graph.queues.get(ref, ())
             if wait.since_ms <= before_ms
         }
+        # An event's time can be a millisecond after its lease's start, so the token decides.
+        granted_tokens = {event.token for event in events if event.type == "granted"}
         self._held = {
             held.holder: _Begun(held.lease.since_ms, held.lease.permits, held.lease.token)
             for held in graph.held.get(ref, ())
-            if held.lease.since_ms <= before_ms
+            if held.lease.since_ms <= before_ms and held.lease.token not in granted_tokens
         }
         self._cause: Trigger | None = None
         """The latest event that may have let a waiter proceed."""
@@ -246,7 +248,7 @@ class Replay:
             return
         if event.type in SPECIFIES and event.permits is not None:
             self.limits.append((event.at_ms, event.permits))
-        if event.type == "reset":
+        if event.type == "reset" or (event.type == "deleted" and not self.ref.key):
             self.resets.append(event.at_ms)
             self._first_arrival_ms = 0
         if event.type not in {"updated", "restored"}:

@@ -77,6 +77,12 @@ def test_a_lease_that_was_granted_in_the_millisecond_of_its_objects_creation_is_
     assert bars(found) == [("a", "held", 0, None, "")]
 
 
+def test_a_lease_whose_events_are_stamped_a_millisecond_after_its_start_is_one_activity() -> None:
+    held = permits(Kind.MUTEX, "m", (lease("a", age=60 * MINUTE + 1),))
+    found, _ = past(on("mutex/m", (0, "created"), (0, "granted", "a", {"token": 1})), now=[held])
+    assert bars(found) == [("a", "held", 0, None, "")]
+
+
 def test_what_began_before_the_history_begins_with_it_or_as_the_snapshot_says() -> None:
     held = permits(Kind.MUTEX, "m", (lease("old", age=90 * MINUTE),), (waiter("b", age=80 * MINUTE),))
     found, _ = past(on("mutex/m", (1, "released", "gone"), (2, "queued", "c")), now=[held])
@@ -172,13 +178,14 @@ def test_each_key_of_what_opens_is_a_run_with_the_locks_that_its_pods_held() -> 
     ]
 
 
-def test_without_keys_a_pause_or_a_reset_separates_runs() -> None:
+@pytest.mark.parametrize("restart", [[(1_030, "reset")], [(1_030, "deleted"), (1_031, "created")]])
+def test_without_keys_a_pause_a_reset_or_a_recreation_separates_runs(restart) -> None:
     def used(*starts: int) -> list[tuple[Any, ...]]:
         return [line for at in starts for line in ((at, "granted", f"pod-{at}"), (at + 5, "released", f"pod-{at}"))]
 
     found, _ = past(
         on("mutex/m", (0, "created"), *used(10, 100, 1_000, 1_060)),
-        on("barrier/b", (0, "created"), (1_030, "reset")),
+        on("barrier/b", (0, "created"), *restart),
     )
     assert [[*run.actors] for run in runs(found)] == [["pod-1060"], ["pod-1000"], ["pod-10", "pod-100"]]
 
