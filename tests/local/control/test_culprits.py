@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.namespace_snapshots import read_with_hosts
 from tests.local.control.annotated import annotated, k
 from tests.local.running import job, konductor, wait_until
@@ -110,7 +111,12 @@ def test_explain_follows_a_job_that_gave_up_behind_its_gate_to_the_failure(
     assert re.search(r"second\S* has failed in its wait for job/first$", run.wait_for("barrier/staged cannot open"))
     (local.folder / "go").touch()
     run.wait_for("has failed (container main: exit code 9)")
-    wait_until(lambda: len(k.stuck().causes) == 1)  # the list of gated pods follows in the runner's next round
+
+    def results():
+        return [origin.result.exit_code for origin in k.driver.run(origins.read(k.namespace)).values()]
+
+    # The controller writes the pods' results, and its list of gated pods, at most once a second.
+    assert wait_until(lambda: 9 in results() and len(k.stuck().causes) == 1)
     (cause,) = k.stuck().causes
     assert ("job/first has failed" in cause.text, cause.blocks[0].name.partition("-")[0]) == (True, "second"), cause
 
