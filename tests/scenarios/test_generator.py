@@ -13,8 +13,9 @@ from tests.e2e.scenarios.scenario import all_pairs, at_random, conflict
 from tests.e2e.scenarios.table import TABLE
 
 
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.weekly)])
+@pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.extended
+@pytest.mark.weekly
 def test_every_two_values_that_go_together_meet(seed):
     values = [(dimension, name) for dimension in TABLE for name in TABLE[dimension]]
     valid = {pair for pair in combinations(values, 2) if len(dict(pair)) == 2 and not conflict(dict(pair))}

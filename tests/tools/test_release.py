@@ -62,6 +62,7 @@ def release(clone: Path, version: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=clone, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.weekly
 @pytest.mark.timeout(600)  # it generates all files twice, so the usual limit would measure the machine
 def test_a_release_has_its_version_everywhere_a_dated_changelog_and_a_tag_with_the_changes(clone: Path) -> None:
     done = release(clone, "7.8.9")
@@ -109,7 +110,7 @@ def _forbid_commits(clone: Path) -> None:
         (_edit, "7.8.9", "commit, stash or remove these changes first:\nM README.md"),
         (_tag, "7.8.9", "the tag v7.8.9 exists"),
         (_say_nothing, "7.8.9", r"the section [Unreleased] of CHANGELOG.md is empty"),
-        (_forbid_commits, "7.8.9", "git commit: not on Fridays"),
+        pytest.param(_forbid_commits, "7.8.9", "git commit: not on Fridays", marks=pytest.mark.weekly),
         (None, "0.0.1", "0.0.1 is older than "),
         (None, "v7.8", "the version must look like 1.2.3, not like 'v7.8'"),
     ],

@@ -70,6 +70,9 @@ def failed_jobs(length):
 
 SHAPES = pytest.mark.parametrize("shape", [locks, circle_of_locks, barriers, gates, jobs, failed_jobs])
 LENGTHS = pytest.mark.parametrize("length", [260, extended(5_000)])
+WEEKLY_LENGTHS = pytest.mark.parametrize(
+    "length", [260, pytest.param(5_000, marks=[pytest.mark.extended, pytest.mark.weekly])]
+)
 
 
 @SHAPES
@@ -83,7 +86,7 @@ def test_explain_names_the_head_of_a_long_chain_and_cuts_the_chain_short(shape, 
 
 
 @SHAPES
-@LENGTHS
+@WEEKLY_LENGTHS
 def test_the_overview_and_top_show_one_cause_for_a_long_chain(shape, length):
     found = overview(shape(length))
     assert len(json.loads(json.dumps(found.to_dict()))["causes"]) == 1
@@ -93,7 +96,7 @@ def test_the_overview_and_top_show_one_cause_for_a_long_chain(shape, length):
 
 
 @SHAPES
-@LENGTHS
+@WEEKLY_LENGTHS
 def test_the_web_ui_has_pages_for_a_long_chain(shape, length):
     state = State.at(NOW, shape(length))
     assert len(state.causes) == 1
