@@ -89,7 +89,7 @@ def test_the_image_of_koncli_takes_arguments_or_a_script(engine: Engine) -> None
 
 
 def test_an_image_gets_koncli_by_one_line_even_if_it_is_empty(engine: Engine, url: str, tmp_path: Path) -> None:
-    page = (ROOT / "docs/images.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
     (line,) = re.findall(r"^```dockerfile\n(COPY .*\n)```", page, re.MULTILINE)
     line = line.replace(f"{REGISTRY}/konductor-slim:{VERSION}", tag("konductor-slim"))
     (tmp_path / "Dockerfile").write_text(f"FROM scratch\n{line}", encoding="utf-8")

@@ -120,7 +120,6 @@ nav:
       - Chart values: docs/reference/chart-values.md
       - Variables: docs/reference/variables.md
       - Metrics: docs/reference/metrics.md
-      - docs/images.md
   - Contributors:
       - CONTRIBUTING.md
       - docs/architecture.md
