@@ -103,7 +103,6 @@ nav:
       - Annotations: docs/annotations.md
       - docs/wait-for.md
       - docs/holds.md
-      - docs/max-hold.md
       - docs/newest-wins.md
       - docs/without-a-sidecar.md
       - docs/arrivals.md
