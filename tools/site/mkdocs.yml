@@ -89,14 +89,14 @@ nav:
       - docs/backup.md
       - docs/upgrades.md
   - Kinds:
-      - docs/barrier.md
       - docs/semaphore.md
       - docs/mutex.md
-      - docs/rwmutex.md
-      - docs/lease.md
-      - docs/once.md
+      - docs/barrier.md
       - docs/waitgroup.md
       - docs/gate.md
+      - docs/once.md
+      - docs/rwmutex.md
+      - docs/lease.md
       - docs/keys.md
       - Custom resources: docs/reference/resources.md
   - Pod reference:
