@@ -8,7 +8,7 @@ spec:
   template:
     metadata:
       annotations:
-        konductor.io/acquire-semaphore: warehouse
+        konductor.io/acquire-semaphore: loaders
     spec:
       restartPolicy: Never
       containers:
@@ -23,7 +23,7 @@ spec:
   template:
     metadata:
       annotations:
-        konductor.io/acquire-semaphore: warehouse
+        konductor.io/acquire-semaphore: loaders
     spec:
       restartPolicy: Never
       containers:

@@ -1,6 +1,6 @@
 # Made by `make generate` from docs/tasks/limit-concurrent-jobs.md.
 apiVersion: konductor.io/v1
 kind: Semaphore
-metadata: {name: warehouse}
+metadata: {name: loaders}
 spec:
   permits: 2

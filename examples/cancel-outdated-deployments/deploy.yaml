@@ -1,7 +1,7 @@
 # Made by `make generate` from docs/tasks/cancel-outdated-deployments.md.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: deploy-ci-101}
+metadata: {name: deploy-ci-301}
 spec:
   backoffLimit: 0 # a cancelled Job needs no retry
   template:

@@ -8,15 +8,15 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: web}
+metadata: {name: blog}
 spec:
   replicas: 3
   strategy:
     rollingUpdate: {maxUnavailable: 0} # keep all old replicas while the new ones wait
-  selector: {matchLabels: {app: web}}
+  selector: {matchLabels: {app: blog}}
   template:
     metadata:
-      labels: {app: web}
+      labels: {app: blog}
       annotations:
         konductor.io/run: release-1
     spec:

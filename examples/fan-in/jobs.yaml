@@ -9,7 +9,7 @@ spec:
   template:
     metadata:
       annotations:
-        konductor.io/run: monday
+        konductor.io/run: wednesday
     spec:
       restartPolicy: Never
       containers:
@@ -25,7 +25,7 @@ spec:
   template:
     metadata:
       annotations:
-        konductor.io/run: monday
+        konductor.io/run: wednesday
     spec:
       restartPolicy: Never
       containers:
@@ -41,7 +41,7 @@ spec:
   template:
     metadata:
       annotations:
-        konductor.io/run: monday
+        konductor.io/run: wednesday
         konductor.io/wait-for: job[stage=extract]:2
     spec:
       restartPolicy: Never

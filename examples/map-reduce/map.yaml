@@ -1,13 +1,13 @@
 # Made by `make generate` from docs/tasks/wait-for-dynamic-tasks.md.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: map-orders-monday}
+metadata: {name: map-orders-friday}
 spec:
   backoffLimit: 0
   template:
     metadata:
       annotations:
-        konductor.io/run: "monday"
+        konductor.io/run: "friday"
         konductor.io/done-waitgroup: tables
     spec:
       restartPolicy: Never

@@ -1,12 +1,12 @@
 # Made by `make generate` from docs/tasks/wait-for-dynamic-tasks.md.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: reduce-monday}
+metadata: {name: reduce-friday}
 spec:
   template:
     metadata:
       annotations:
-        konductor.io/run: "monday"
+        konductor.io/run: "friday"
         konductor.io/wait-waitgroup: tables
     spec:
       restartPolicy: Never

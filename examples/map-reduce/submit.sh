@@ -6,6 +6,6 @@ for table in "$@"; do
   koncli waitgroup add tables "map-$table-$run" --run "$run"
 done
 for table in "$@"; do
-  sed "s/monday/$run/; s/orders/$table/" map.yaml | kubectl apply -f -
+  sed "s/friday/$run/; s/orders/$table/" map.yaml | kubectl apply -f -
 done
-sed "s/monday/$run/" reduce.yaml | kubectl apply -f -
+sed "s/friday/$run/" reduce.yaml | kubectl apply -f -

@@ -1,7 +1,7 @@
 # Made by `make generate` from docs/tasks/run-a-job-after-another.md.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: import}
+metadata: {name: build}
 spec:
   backoffLimit: 0
   template:
@@ -11,22 +11,22 @@ spec:
     spec:
       restartPolicy: Never
       containers:
-      - name: import
+      - name: build
         image: busybox:1.37
-        command: [sh, -c, 'sleep 20; echo imported']
+        command: [sh, -c, 'sleep 20; echo built']
 ---
 apiVersion: batch/v1
 kind: Job
-metadata: {name: report}
+metadata: {name: publish}
 spec:
   template:
     metadata:
       annotations:
         konductor.io/run: monday
-        konductor.io/wait-for: job/import
+        konductor.io/wait-for: job/build
     spec:
       restartPolicy: Never
       containers:
-      - name: report
+      - name: publish
         image: busybox:1.37
-        command: [echo, reported]
+        command: [echo, published]

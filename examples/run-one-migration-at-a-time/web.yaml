@@ -1,20 +1,20 @@
 # Made by `make generate` from docs/tasks/run-one-migration-at-a-time.md.
 apiVersion: konductor.io/v1
 kind: Mutex
-metadata: {name: schema}
+metadata: {name: migrations}
 spec: {}
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: web}
+metadata: {name: store}
 spec:
   replicas: 5
-  selector: {matchLabels: {app: web}}
+  selector: {matchLabels: {app: store}}
   template:
     metadata:
-      labels: {app: web}
+      labels: {app: store}
       annotations:
-        konductor.io/acquire-mutex: schema
+        konductor.io/acquire-mutex: migrations
         konductor.io/acquire-for: migrate
     spec:
       initContainers:

@@ -6,4 +6,4 @@ migration:
     konductor.io/run: *version
 podAnnotations:
   konductor.io/run: *version
-  konductor.io/wait-for: job[app.kubernetes.io/instance=shop,app.kubernetes.io/component=migrate]:1
+  konductor.io/wait-for: job[app.kubernetes.io/instance=forum,app.kubernetes.io/component=migrate]:1

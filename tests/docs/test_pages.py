@@ -33,5 +33,7 @@ def test_the_first_commands_of_the_readme_give_koncli_without_the_pip_of_the_sys
 def test_the_readme_shows_the_explanation_that_the_tutorial_gets_on_a_cluster() -> None:
     (shown,) = (block.text for block in blocks("README.md") if block.text.startswith("Cause"))
     (tried,) = (block for block in blocks("docs/tutorial.md") if "koncli explain" in block.text)
-    without_run = [line.replace("run tuesday: ", "") for line in tried.commands()[0].expected]  # the README has none
-    assert matches(without_run, shown.splitlines())
+    # The README's Jobs have no run, and names of their own.
+    expected = "\n".join(tried.commands()[0].expected).replace("run tuesday: ", "")
+    renamed = expected.replace("upload", "import").replace("notify", "report")
+    assert matches(renamed.splitlines(), shown.splitlines())

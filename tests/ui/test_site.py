@@ -43,7 +43,7 @@ def test_a_reader_finds_a_task_and_copies_only_its_command(context, site):
 
     page.goto(f"{site}/docs/tasks/limit-concurrent-jobs/")
     page.locator(".highlight", has_text="kubectl get semaphore").get_by_title("Copy to clipboard").click()
-    assert page.evaluate("navigator.clipboard.readText()") == "kubectl get semaphore warehouse"
+    assert page.evaluate("navigator.clipboard.readText()") == "kubectl get semaphore loaders"
     manifest = page.locator(".language-yaml code").first
     parts = manifest, manifest.get_by_text("kind", exact=True), manifest.get_by_text("Semaphore", exact=True)
     assert len({part.evaluate("element => getComputedStyle(element).color") for part in parts}) == 3

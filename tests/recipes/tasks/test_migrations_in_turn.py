@@ -45,9 +45,9 @@ class Web:
         return self.namespace("exec", self.migrating(), "-c", "migrate", "--", "sh", "-c", script, check=False)
 
     def migrates(self):
-        token = int(self.inside("cat /var/run/konductor/grants/mutex-schema/token"))
+        token = int(self.inside("cat /var/run/konductor/grants/mutex-migrations/token"))
         pod = self.migrating()
-        self.namespace.until_status("mutex/schema", {"holder": pod, "token": token})
+        self.namespace.until_status("mutex/migrations", {"holder": pod, "token": token})
         self.inside("touch /dev/shm/done")
         self.migrated.add(pod)
         self.tokens.append(token)
@@ -55,8 +55,8 @@ class Web:
     def rolls_out(self):
         for _ in range(self.replicas):
             self.migrates()
-        self.namespace("rollout", "status", "deployment/web", "--timeout=120s")
-        self.namespace.until_status("mutex/schema", {"phase": "Unlocked"})
+        self.namespace("rollout", "status", "deployment/store", "--timeout=120s")
+        self.namespace.until_status("mutex/migrations", {"phase": "Unlocked"})
         assert self.tokens == sorted(set(self.tokens))
 
     def survives_an_eviction(self):
@@ -65,7 +65,7 @@ class Web:
         path = f"/api/v1/namespaces/{self.namespace.name}/pods/{self.migrating()}/eviction"
         kubectl("create", "--raw", path, "-f", "-", given=json.dumps(eviction))
         soon(lambda: not self.inside(f"test -e /dev/shm/term && {KEEPER_IS_GONE}"), "only the migration is left")
-        soon(lambda: "grace" in self.namespace.get("mutex/schema")["status"]["holders"][0], "the lease is bound")
+        soon(lambda: "grace" in self.namespace.get("mutex/migrations")["status"]["holders"][0], "the lease is bound")
         self.migrates()
 
 
@@ -91,7 +91,7 @@ def test_five_replicas_migrate_in_turn_through_a_killed_keeper_an_eviction_and_a
 
     web.release("broken", "exit 1")
     soon(lambda: "StartTimedOut" in namespace("get", "events"), "a broken replica gives way")
-    assert namespace.get("deployment/web")["status"]["availableReplicas"] == 4
+    assert namespace.get("deployment/store")["status"]["availableReplicas"] == 4
     web.release("3")
     web.rolls_out()
     assert "LeaseLost" not in namespace("get", "events")

@@ -11,17 +11,17 @@ def test_run_a_job_after_another(follow):
     with follow("run-a-job-after-another") as reader:
         reader.runs("apply")
         reader.sees("describe")
-        reader.ends("import")
+        reader.ends("build")
         reader.awaits("Complete")
-        reader.ran_in_order("import", "report")
+        reader.ran_in_order("build", "publish")
 
         reader.runs("tuesday")
-        reader.ends("import", 1)
+        reader.ends("build", 1)
         reader.sees("explain")
         reader.runs("rerun")
-        reader.ends("import")
+        reader.ends("build")
         reader.awaits("Complete")
-        reader.ran_in_order("import", "report")
+        reader.ran_in_order("build", "publish")
 
 
 def test_fan_in(follow):
@@ -33,7 +33,7 @@ def test_fan_in(follow):
         reader.awaits("Complete")
         reader.ran_in_order("extract", "merge")
 
-        reader.runs("tuesday")
+        reader.runs("thursday")
         reader.ends("extract-orders", 0, 0)
         reader.ends("extract-customers", 1)
         reader.sees("explain")
@@ -45,22 +45,22 @@ def test_fan_in(follow):
 
 def test_wait_for_dynamic_tasks(follow):
     with follow("wait-for-dynamic-tasks") as reader:
-        reader.runs("monday")
+        reader.runs("friday")
         reader.sees("get waitgroup")
         reader.ends("map")
-        reader.types("sh submit.sh monday orders customers")
+        reader.types("sh submit.sh friday orders customers")
         reader.ends("map")
         reader.awaits("Complete")
         reader.ran_in_order("map", "reduce")
 
-        reader.runs("tuesday")
+        reader.runs("saturday")
         reader.ends("map-products", 1)
         reader.ends("map", 0, 0)
         reader.sees("explain")
         reader.runs("rerun")
         reader.ends("map-products")
         reader.awaits("Complete")
-        reader.ran_in_order("map", "reduce-tuesday")
+        reader.ran_in_order("map", "reduce-saturday")
 
 
 def test_chain_cronjobs(follow, namespace):

@@ -91,7 +91,7 @@ class Database:
         return {pod for pod, count in turns.items() if count > 1}
 
 
-class Web:
+class Wiki:
     """The page's Deployment. A replica that has migrated becomes ready only when the trial lets it."""
 
     def __init__(self, namespace):
@@ -103,7 +103,7 @@ class Web:
     def release(self, version, *, is_annotated=True, start_timeout="15s"):
         self._version, self._started = version, set()
         config_map, volume = postgres.migrations()
-        spec = pod_spec("web", ENTRYPOINT, {"exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]}})
+        spec = pod_spec("wiki", ENTRYPOINT, {"exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]}})
         spec["volumes"].append(volume)
         (container,) = spec["containers"]
         container["volumeMounts"].append({"name": "migrations", "mountPath": "/migrations"})
@@ -127,7 +127,7 @@ class Web:
     def holder(self):
         """Return the starting replica, once the mutex names it."""
         pod = self.starting()
-        self.namespace.until_status("mutex/schema", {"holder": pod})
+        self.namespace.until_status("mutex/startup", {"holder": pod})
         return pod
 
     def lets_finish(self, pod):
@@ -137,8 +137,8 @@ class Web:
     def rolls_out(self):
         while len(self._started) < REPLICAS:
             self.lets_finish(self.holder())
-        self.namespace("rollout", "status", "deployment/web", "--timeout=120s")
-        self.namespace.until_status("mutex/schema", {"phase": "Unlocked"})
+        self.namespace("rollout", "status", "deployment/wiki", "--timeout=120s")
+        self.namespace.until_status("mutex/startup", {"phase": "Unlocked"})
         assert self.serving() == self._started, "a ready replica was stopped"
         assert self.database.sql("SELECT * FROM alembic_version") == [str(self._version)]
         assert not self.database.overlapped(), self.database.sql("SELECT * FROM starts")
@@ -147,7 +147,7 @@ class Web:
         """Return the replicas that are ready, and have never restarted unless they `may_have_crashed`."""
         return {
             name
-            for name, pod in pods(self.namespace, "app=web").items()
+            for name, pod in pods(self.namespace, "app=wiki").items()
             for status in pod["status"].get("containerStatuses", ())
             if status["ready"] and (name in self.may_have_crashed or not status["restartCount"])
         }
@@ -155,7 +155,7 @@ class Web:
     def restarted(self):
         return {
             name
-            for name, pod in pods(self.namespace, "app=web").items()
+            for name, pod in pods(self.namespace, "app=wiki").items()
             for status in pod["status"].get("containerStatuses", ())
             if status["restartCount"]
         }
@@ -177,71 +177,71 @@ def test_the_replicas_of_the_page_start_one_at_a_time_and_then_hold_no_lock(foll
     with follow(PAGE, {"rollout status": "rollout status --timeout=180s"}) as reader, ThreadPoolExecutor() as terminal:
         rollout = terminal.submit(reader.runs, "kubectl apply")
         for turn in range(1, REPLICAS + 1):
-            reader.starts("web")
-            (holder,) = reader.working("web")
-            soon(lambda holder=holder: holder in reader.types("kubectl get mutex schema"), "the mutex shows the turn")
+            reader.starts("wiki")
+            (holder,) = reader.working("wiki")
+            soon(lambda holder=holder: holder in reader.types("kubectl get mutex startup"), "the mutex shows the turn")
             assert reader.types("kubectl get pods").count("SchedulingGated") == REPLICAS - turn
-            reader.ends("web")
+            reader.ends("wiki")
         rollout.result()
         reader.skips("kubectl delete service")
-    namespace.until_status("mutex/schema", {"phase": "Unlocked"})
-    for pod in pods(namespace, "app=web").values():
+    namespace.until_status("mutex/startup", {"phase": "Unlocked"})
+    for pod in pods(namespace, "app=wiki").values():
         assert pod["metadata"]["annotations"]["grant.konductor.io/released"] == "ready"
         assert "initContainers" not in pod["spec"]
 
 
 @pytest.mark.timeout(900)
 def test_no_two_starts_overlap_through_an_upgrade_a_new_leader_data_loss_a_crash_and_its_fix(namespace):
-    web = Web(namespace)
-    web.release(1)
-    web.rolls_out()
+    wiki = Wiki(namespace)
+    wiki.release(1)
+    wiki.rolls_out()
 
     # Each outage meets ready replicas of both releases, a holder, and waiters.
-    web.release(2)
-    web.lets_finish(web.holder())
-    holder, former_leaders = web.holder(), leaders()
+    wiki.release(2)
+    wiki.lets_finish(wiki.holder())
+    holder, former_leaders = wiki.holder(), leaders()
     kill_controller()
     soon(lambda: leaders() - former_leaders, "another controller leads")
-    web.lets_finish(holder)
-    holder = web.holder()
+    wiki.lets_finish(holder)
+    holder = wiki.holder()
     lose_everything()
-    soon(lambda: "schema" in events(namespace, "Restored"), "the mutex is restored")
-    web.lets_finish(holder)
-    web.rolls_out()
+    soon(lambda: "startup" in events(namespace, "Restored"), "the mutex is restored")
+    wiki.lets_finish(holder)
+    wiki.rolls_out()
 
-    web.release(4)
-    soon(lambda: len(web.database.reached("crashed", 4)) > 1, "a crashing replica has given way to the next")
+    wiki.release(4)
+    soon(lambda: len(wiki.database.reached("crashed", 4)) > 1, "a crashing replica has given way to the next")
     soon(lambda: events(namespace, "StartTimedOut"), "an Event says why")
-    assert len(web.serving() & web.database.reached("ready", 2)) == REPLICAS - 1  # Kubernetes' maxUnavailable
+    assert len(wiki.serving() & wiki.database.reached("ready", 2)) == REPLICAS - 1  # Kubernetes' maxUnavailable
 
-    web.release(5)
-    web.rolls_out()
-    assert events(namespace, "StartTimedOut") <= web.database.reached("began", 4)
+    wiki.release(5)
+    wiki.rolls_out()
+    assert events(namespace, "StartTimedOut") <= wiki.database.reached("began", 4)
     assert not events(namespace, "LeaseLost")
 
 
 @pytest.mark.timeout(600)
 def test_a_replica_that_has_crashed_for_a_late_database_may_migrate_beyond_its_start_timeout(namespace):
-    web = Web(namespace)
-    web.database.sql("DELETE FROM go WHERE n = 1")
-    web.database.set_reachable(is_reachable=False)
-    web.release(1, start_timeout="1m")
-    soon(web.restarted, "the first replica crashes")
-    web.may_have_crashed = web.restarted()
-    web.database.set_reachable(is_reachable=True)
+    wiki = Wiki(namespace)
+    wiki.database.sql("DELETE FROM go WHERE n = 1")
+    wiki.database.set_reachable(is_reachable=False)
+    wiki.release(1, start_timeout="1m")
+    soon(wiki.restarted, "the first replica crashes")
+    wiki.may_have_crashed = wiki.restarted()
+    wiki.database.set_reachable(is_reachable=True)
 
-    soon(lambda: web.database.has_migrated_for(70), "its migration outlasts the timeout")
-    assert {web.holder()} == web.may_have_crashed
-    web.database.sql("INSERT INTO go VALUES (1)")
-    web.rolls_out()
+    soon(lambda: wiki.database.has_migrated_for(70), "its migration outlasts the timeout")
+    assert {wiki.holder()} == wiki.may_have_crashed
+    wiki.database.sql("INSERT INTO go VALUES (1)")
+    wiki.rolls_out()
     assert not events(namespace, "StartTimedOut")
 
 
 def test_the_workers_of_each_release_start_after_its_migration(follow, namespace):
     def release(version):
-        web = (reader.folder / "web.yaml").read_text().replace("replicas: 5", "replicas: 1")
+        wiki = (reader.folder / "wiki.yaml").read_text().replace("replicas: 5", "replicas: 1")
         worker = block(f"../tasks/{PAGE}", "kind: Service").replace("busybox:1.37", IMAGE)
-        (reader.folder / "release.yaml").write_text(f"{web}---\n{worker}".replace("v1-4-0", version))
+        (reader.folder / "release.yaml").write_text(f"{wiki}---\n{worker}".replace("v1-4-0", version))
         assert reader.types("koncli check --strict release.yaml") == ""
         assert "Warning" not in reader.types("kubectl apply -f release.yaml")
 
@@ -249,23 +249,23 @@ def test_the_workers_of_each_release_start_after_its_migration(follow, namespace
         reader.skips("kubectl apply")
         for version in ("v1-4-0", "v1-5-0"):
             release(version)
-            reader.starts("web")
-            verdict = f"service/web-{version}: NotReady"
+            reader.starts("wiki")
+            verdict = f"service/wiki-{version}: NotReady"
             soon(lambda verdict=verdict: verdict in reader.types("kubectl get events"), "the new worker is held back")
             (worker,) = pods(namespace, f"app=worker,release={version}").values()
             assert worker["spec"]["schedulingGates"]
-            reader.ends("web")
-            for name in ("web", "worker"):
+            reader.ends("wiki")
+            for name in ("wiki", "worker"):
                 namespace("rollout", "status", f"deployment/{name}", "--timeout=120s")
         reader.skips("kubectl delete service")
 
 
 class Chart:
-    """The page's manifests as a Helm chart, with one replica of `web`, and a worker of the given kind."""
+    """The page's manifests as a Helm chart, with one replica of `wiki`, and a worker of the given kind."""
 
     def __init__(self, reader, worker_kind):
         self._reader = reader
-        web = (reader.folder / "web.yaml").read_text().replace("replicas: 5", "replicas: 1")
+        wiki = (reader.folder / "wiki.yaml").read_text().replace("replicas: 5", "replicas: 1")
         worker = block(f"../tasks/{PAGE}", "kind: Service").replace("busybox:1.37", IMAGE)
         worker = replaced(
             worker,
@@ -278,7 +278,7 @@ class Chart:
             worker += "\n  serviceName: worker\n"
         (reader.folder / "shop/templates").mkdir(parents=True)
         (reader.folder / "shop/Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
-        text = f"{web}---\n{worker}".replace("v1-4-0", "{{ .Values.release }}")
+        text = f"{wiki}---\n{worker}".replace("v1-4-0", "{{ .Values.release }}")
         (reader.folder / "shop/templates/all.yaml").write_text(text)
 
     def helm(self, arguments):
@@ -287,9 +287,9 @@ class Chart:
     def release(self, version, exit_code=0):
         """Upgrade to a version, whose migration then ends with an exit code."""
         self.helm(f"upgrade --install shop ./shop --set release={version}")
-        soon(lambda: pods(self._reader.namespace, f"app=web,release={version}"), "web has a new pod")
-        (web,) = pods(self._reader.namespace, f"app=web,release={version}")
-        self._reader.ends(web, exit_code)
+        soon(lambda: pods(self._reader.namespace, f"app=wiki,release={version}"), "wiki has a new pod")
+        (wiki,) = pods(self._reader.namespace, f"app=wiki,release={version}")
+        self._reader.ends(wiki, exit_code)
 
 
 def worker_becomes(namespace, version, phase):
@@ -318,12 +318,12 @@ def test_under_helm_the_old_worker_comes_back_after_a_failed_upgrade(follow, nam
         chart.helm("rollback shop 1")
         soon(lambda: not pods(namespace, "release=v2"), "the failed release is gone")
         reader.types(block(f"../tasks/{PAGE}", "kubectl delete service"))
-        assert namespace("get", "services", "-o", "name").split() == ["service/web-v1"]
+        assert namespace("get", "services", "-o", "name").split() == ["service/wiki-v1"]
 
         chart.release("v3")
         assert len(namespace.rows("services")[1:]) == 2
         reader.runs("kubectl delete service")
-        assert namespace("get", "services", "-o", "name").split() == ["service/web-v3"]
+        assert namespace("get", "services", "-o", "name").split() == ["service/wiki-v3"]
         worker_becomes(namespace, "v3", "Running")
 
 
@@ -348,10 +348,10 @@ def test_a_stateful_worker_follows_a_rollback_and_a_correction_of_a_failed_upgra
 
 
 def test_the_record_shows_overlaps_without_the_annotations(namespace):
-    web = Web(namespace)
-    web.release(1, is_annotated=False)
-    soon(lambda: len(web.database.reached("began", 1)) == REPLICAS, "all replicas start at once")
+    wiki = Wiki(namespace)
+    wiki.release(1, is_annotated=False)
+    soon(lambda: len(wiki.database.reached("began", 1)) == REPLICAS, "all replicas start at once")
     # A replica whose migration has collided with another has crashed, and takes no command.
-    for pod in web.database.reached("began", 1):
+    for pod in wiki.database.reached("began", 1):
         namespace("exec", pod, "--", "touch", "/dev/shm/go", check=False)
-    soon(web.database.overlapped, "the record shows an overlap")
+    soon(wiki.database.overlapped, "the record shows an overlap")

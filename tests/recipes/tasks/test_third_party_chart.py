@@ -33,12 +33,12 @@ def save_chart(folder, annotations):
     }
     spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
     web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
-    (folder / "example/shop/templates").mkdir(parents=True)
-    (folder / "example/shop/Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
-    (folder / "example/shop/values.yaml").write_text("{image: {tag: v1}, migration: {podAnnotations: {}}}")
+    (folder / "example/forum/templates").mkdir(parents=True)
+    (folder / "example/forum/Chart.yaml").write_text("{apiVersion: v2, name: forum, version: 1.0.0}")
+    (folder / "example/forum/values.yaml").write_text("{image: {tag: v1}, migration: {podAnnotations: {}}}")
     text = f"{json.dumps(job)}\n---\n{json.dumps(web)}".replace('"VALUES"', "{{ toJson .Values.podAnnotations }}")
     text = text.replace('"OF_JOB"', "{{ toJson .Values.migration.podAnnotations }}")
-    (folder / "example/shop/templates/all.yaml").write_text(text)
+    (folder / "example/forum/templates/all.yaml").write_text(text)
 
 
 def migrates_and_serves(namespace, version):

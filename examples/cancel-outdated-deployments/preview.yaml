@@ -1,7 +1,7 @@
 # Made by `make generate` from docs/tasks/cancel-outdated-deployments.md.
 apiVersion: konductor.io/v1
 kind: Mutex
-metadata: {name: staging}
+metadata: {name: preview}
 spec: {onConflict: Replace}
 ---
 apiVersion: konductor.io/v1

@@ -1,24 +1,24 @@
 # Made by `make generate` from docs/tasks/start-replicas-in-turn.md.
 apiVersion: konductor.io/v1
 kind: Mutex
-metadata: {name: schema}
+metadata: {name: startup}
 spec: {maxHold: 10m} # longer than your slowest start
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: web}
+metadata: {name: wiki}
 spec:
   replicas: 5
-  selector: {matchLabels: {app: web}}
+  selector: {matchLabels: {app: wiki}}
   template:
     metadata:
-      labels: {app: web, release: v1-4-0} # only a worker that waits for web needs the release
+      labels: {app: wiki, release: v1-4-0} # only a worker that waits for wiki needs the release
       annotations:
-        konductor.io/acquire-mutex: schema
+        konductor.io/acquire-mutex: startup
         konductor.io/early-release: ready
     spec:
       containers:
-      - name: web
+      - name: wiki
         image: busybox:1.37
         command: [sh, -c, 'sleep 5; echo migrated; touch /state/ready; exec sleep 1d']
         readinessProbe:
