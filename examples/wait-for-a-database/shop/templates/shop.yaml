@@ -35,7 +35,7 @@ spec: {}
       annotations:
         konductor.io/wait-for: service/db # unlike the StatefulSet, it is ready with one good pod
         konductor.io/acquire-mutex: schema # an earlier release's migration may still run
-        konductor.io/sidecar: "false" # the lock cannot expire before the pod has ended
+        konductor.io/sidecar: "false" # the pod queues unscheduled, and gets no extra container
     spec:
       restartPolicy: Never
       containers:
