@@ -97,7 +97,7 @@ webhook:
   # Time for which a replica keeps answering after it was told to stop, until every API server knows; at most 15s.
   linger: 5s
   # How pods wait and acquire that have no annotation konductor.io/wait-mode: init, in init containers, or schedule,
-  # before they are scheduled. docs/how-injection-works.md says which is better when.
+  # before they are scheduled. docs/without-a-sidecar.md#three-ways-to-wait compares the modes.
   waitMode: init
   # Containers that get the connection to Redis in a pod that waits, acquires or arrives, and has no annotation
   # konductor.io/connect. detected: those whose image, command, arguments or variables name koncli or Konductor.
