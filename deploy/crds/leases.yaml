@@ -64,7 +64,8 @@ spec:
             description: The desired state.
             properties:
               ttl:
-                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                description: How long a lease outlasts a dead program; 0 means until it is released. By default, a pod keeps
+                  its leases until it has stopped.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -141,7 +142,8 @@ spec:
                 type: string
                 format: date-time
               ttl: &id005
-                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                description: How long a lease outlasts a dead program; 0 means until it is released. By default, a pod keeps
+                  its leases until it has stopped.
                 type: string
               keyed: &id006
                 description: Give each key a state of its own, such as each night or each customer.

@@ -75,7 +75,8 @@ spec:
                 minimum: 0
                 maximum: 1000000
               ttl:
-                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                description: How long a lease outlasts a dead program; 0 means until it is released. By default, a pod keeps
+                  its leases until it has stopped.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -222,7 +223,8 @@ spec:
                 type: integer
                 format: int64
               ttl: &id006
-                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                description: How long a lease outlasts a dead program; 0 means until it is released. By default, a pod keeps
+                  its leases until it has stopped.
                 type: string
               policy: &id007
                 description: Strict serves requests in order. With Backfill, smaller requests may pass a larger one that does

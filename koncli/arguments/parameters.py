@@ -200,7 +200,10 @@ keying_options = combined(
     ),
 )
 object_ttl_option = click.option(
-    "--ttl", type=DURATION, metavar="DURATION", help="Leases end after this time unless they are renewed (5m)."
+    "--ttl",
+    type=DURATION,
+    metavar="DURATION",
+    help="How long a lease outlasts a dead program (5m). By default, a pod keeps its leases until it has stopped.",
 )
 max_bypass_option = click.option(
     "--max-bypass",

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ABOUT_MAX_BYPASS",
+    "ABOUT_TTL",
     "MAX_HOLD",
     "Holder",
     "LeaseMember",
@@ -42,6 +43,10 @@ __all__ = [
 
 Policy = Literal["Strict", "Backfill"]
 
+ABOUT_TTL: Final = (
+    "How long a lease outlasts a dead program; 0 means until it is released. By default, a pod keeps its leases until "
+    "it has stopped."
+)
 ABOUT_MAX_BYPASS: Final = (
     "No request passes a waiter that is older than this, whatever its priority. The default is 1m; forever is no limit."
 )
@@ -62,9 +67,7 @@ class LockSpec(Spec):
     policy: ClassVar[Policy] = "Strict"
     _derived: ClassVar[tuple[str, ...]] = ("permits", "policy")
 
-    ttl_ms: int = field(
-        default=DEFAULT_TTL, metadata=duration("The TTL of a lease unless it is renewed; 0 means until it is released.")
-    )
+    ttl_ms: int = field(default=DEFAULT_TTL, metadata=duration(ABOUT_TTL))
     max_bypass_ms: int = field(
         default=MAX_BYPASS, kw_only=True, metadata=limit(ABOUT_MAX_BYPASS, sparse=True) | stored("bypass")
     )

@@ -20,7 +20,7 @@ from konductor_core.models.base import (
     text,
 )
 from konductor_core.models.pauses import SlotPause
-from konductor_core.models.permits import ABOUT_MAX_BYPASS, MAX_HOLD, PermitStatus, Policy
+from konductor_core.models.permits import ABOUT_MAX_BYPASS, ABOUT_TTL, MAX_HOLD, PermitStatus, Policy
 from konductor_core.models.storing import Codec, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
@@ -108,9 +108,7 @@ class SemaphoreSpec(Spec):
         default=cast("int", None),
         metadata=count("The number of permits; by default that of the slots. With 0, requests queue."),
     )
-    ttl_ms: int = field(
-        default=DEFAULT_TTL, metadata=duration("The TTL of a lease unless it is renewed; 0 means until it is released.")
-    )
+    ttl_ms: int = field(default=DEFAULT_TTL, metadata=duration(ABOUT_TTL))
     policy: Policy = field(
         default="Strict",
         metadata=choice(
