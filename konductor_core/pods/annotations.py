@@ -170,7 +170,7 @@ class Annotation(StrEnum):
             "The pod takes a permit of this [semaphore](semaphore.md) before its app containers start, and "
             "releases the permit when the pod ends. Write `warehouse=2` for two permits.\n\n"
             "A pod gets all the locks and permits in its `acquire-*` annotations together, and holds none of them "
-            "while it waits. A pod that takes only semaphores and has init containers must say in "
+            "while it waits. A pod with a sidecar that takes only semaphores and has init containers must say in "
             "[`acquire-for`](#acquire-for) whether those need the permits."
         ),
         "load-concurrency, warehouse=2",
@@ -219,9 +219,11 @@ class Annotation(StrEnum):
             "ends, and the webhook writes that value into the pod. These init containers run before the locks if they "
             "come first: native sidecars, those of service meshes, Argo Workflows and Tekton, those in `init-first`, "
             "and those that only wait with koncli.\n\n"
-            "A workload that takes only semaphores and has any other init container needs `acquire-for`, and is "
-            "refused without it. Such a container may do the work that the semaphore limits, or may wait for other "
-            "pods, from which it would then keep a permit."
+            "A workload with a sidecar that takes only semaphores and has any other init container needs "
+            "`acquire-for`, and is refused without it. Such a container may do the work that the semaphore limits, or "
+            "may wait for other pods, from which it would then keep a permit.\n\n"
+            'With `sidecar: "false"` or `early-release: ready`, the locks always cover the init containers. Such a '
+            "pod needs no `acquire-for`, and is refused if it names a container there."
         ),
         "migrate",
     )
