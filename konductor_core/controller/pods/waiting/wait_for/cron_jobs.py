@@ -32,7 +32,10 @@ log = logging.getLogger(__name__)
 RELIST_SECONDS: Final = 60.0
 """The longest time between two lists of a namespace's CronJobs, while they are needed."""
 DELETED_CRON_JOB_KEPT_SECONDS: Final = 120.0
-"""How long a deleted CronJob's Jobs stay due. An uninstallation may delete the awaited CronJob before the waiter."""
+"""How long a deleted CronJob's Jobs stay due. An uninstallation may delete the awaited CronJob before the waiter.
+
+This is kept only in memory, so a controller that starts during that time does not know of the deleted CronJob.
+"""
 _APPLY_ROLE: Final = "apply Konductor's ClusterRole"
 _ADD_COUNT: Final = "to wait for a fixed number of Jobs instead, add that count to the selector, as in :3"
 
