@@ -1,8 +1,14 @@
 """Decides whether a participant is running, has succeeded, or has finally ended without success. Does no I/O.
 
 A *participant* is what a barrier counts: a Job, an index of a Job, or a pod without a Job. For a Job, its own status
-decides; its pods only make the answer quicker. docs/arrivals.md has the same rules as a table. `roster.py` applies them
-to all participants of a barrier or a wait group.
+decides; its pods only make the answer quicker. `roster.py` applies the rules to all participants of a barrier or a wait
+group. The first rule that fits decides:
+
+1. It has succeeded if one of its pods has, and was not being stopped.
+2. Without a Job, it has failed once its pod has exited or is gone.
+3. It has succeeded if its Job's status counts it and its pods have exited, but failed if Konductor stopped the pod.
+4. It has failed if its Job lists it in `failedIndexes`, has ended, or was deleted and left no running pod behind.
+5. Otherwise it is running, as in a Job that is suspended or between retries.
 
 Each pod is an `Attempt` at its participant's work. A pod is *superseded* if a mutex's `onConflict` has skipped or
 cancelled it in favour of another Job. A *false success* is a pod that Konductor has stopped, and that may exit with 0.

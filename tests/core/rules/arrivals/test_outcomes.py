@@ -1,4 +1,4 @@
-"""The table of docs/arrivals.md: when a participant is running, has succeeded, or has finally failed."""
+"""When a participant is running, has succeeded, or has finally failed."""
 
 import pytest
 
