@@ -3,7 +3,8 @@
 A container restarts, and acquires again under its pod's name. Its dead predecessor must not keep the lease alive as a
 second member, but a living process under that name must keep its share. So Redis has the process and the container of
 each client. A client that has provably ended gives way to one that resumes its lease. Any other client keeps its share,
-unless the setting `holder_takeover` is on.
+unless the setting `holder_takeover` is on. That includes a dead one that got its lease with `adopt()`, because the name
+of its share shows no process.
 """
 
 import os
