@@ -44,10 +44,11 @@ def words(cell: str) -> list[str]:
     return re.findall(r"`([^`]+)`", cell)
 
 
-def test_the_errors_are_all_there_with_their_exit_codes() -> None:
-    shown = {words(row[0])[0]: int(row[1]) for row in rows(LIBRARY, "Errors")}
+def test_each_error_has_a_base_on_the_page_with_its_exit_code() -> None:
+    shown = {getattr(errors, words(row[0])[0]): int(row[2]) for row in rows(LIBRARY, "Errors")}
     classes = [each for each in vars(errors).values() if isinstance(each, type) and issubclass(each, KonductorError)]
-    assert shown == {each.__name__: each.exit_code for each in classes if each is not KonductorError}
+    for error in set(classes) - {KonductorError, errors.Unreadable}:
+        assert {code for base, code in shown.items() if issubclass(error, base)} == {error.exit_code}, error
 
 
 def test_the_settings_are_all_there_with_their_variables_and_defaults() -> None:

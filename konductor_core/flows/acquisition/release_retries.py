@@ -6,7 +6,13 @@ release by holder and token, or of the whole client, would now give the mutex to
 
 So the retry names each *member* that the failed call covered. Under a named holder, every acquire is a member with an
 ID of its own. Redis refuses the retry if another caller may rely on the member, as after a renewal by the holder's name
-(`lua/permit_release.lua`). The TTL ends the lease then.
+(`lua/permit_release.lua`). The TTL ends the lease then. It also does if:
+
+- the lease was adopted, or the controller has restored it after a loss of Redis' data;
+- another acquire has used the holder name that Konductor made up for the lease;
+- the call was a Once's `fail()`, and the run was begun more than once under its holder name;
+- the client has an earlier acquire under that name which nothing renews, and whose lease and handle are both dropped;
+- the process cannot start a thread for the retry.
 """
 
 import math
