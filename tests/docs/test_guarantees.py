@@ -6,10 +6,13 @@ import tomllib
 from konductor_core.values import durations
 from konductor_core.values.durations import to_text
 from tests.docs.blocks import ROOT
+from tests.docs.headings import anchors
 
 PAGE = (ROOT / "docs/guarantees.md").read_text(encoding="utf-8")
 GUARANTEES: list[str] = re.findall(r"^### (.+)$", PAGE, re.MULTILINE)
-TESTS: dict[str, list[str]] = tomllib.loads((ROOT / "tests/docs/guarantees.toml").read_text(encoding="utf-8"))
+TESTS = tomllib.loads((ROOT / "tests/docs/guarantees.toml").read_text(encoding="utf-8"))
+ELSEWHERE: dict[str, list[str]] = TESTS.pop("elsewhere")
+"""The tests of the promises on other pages, by the link to their section."""
 
 
 def test_every_guarantee_has_tests() -> None:
@@ -19,6 +22,11 @@ def test_every_guarantee_has_tests() -> None:
 
 def test_every_entry_has_exactly_one_guarantee() -> None:
     assert [heading for heading in TESTS if GUARANTEES.count(heading) != 1] == []
+
+
+def test_every_promise_on_another_page_has_its_section() -> None:
+    links = [link.partition("#") for link in ELSEWHERE]
+    assert [(page, anchor) for page, _, anchor in links if anchor not in anchors(ROOT / "docs" / page)] == []
 
 
 def test_no_guarantee_stands_outside_a_heading_of_its_own() -> None:
@@ -33,7 +41,7 @@ def is_a_test(test_id: str) -> bool:
 
 
 def test_every_named_test_exists() -> None:
-    assert [test_id for ids in TESTS.values() for test_id in ids if not is_a_test(test_id)] == []
+    assert [test_id for ids in (TESTS | ELSEWHERE).values() for test_id in ids if not is_a_test(test_id)] == []
 
 
 def test_the_numbers_are_those_of_the_code() -> None:
