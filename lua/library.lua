@@ -4,7 +4,7 @@
 --
 -- Each other file in lua/ is one *operation*, a function that clients call. Each file in lua/lib/ says at its top which
 -- Redis keys it keeps, and what is true of them between calls. There, `<namespace>` stands for `konductor:{ns}`, and
--- `<object>` for `konductor:{ns}:<kind>:<name>`, the Redis key of an object's hash. docs/redis.md lists all keys and
+-- `<object>` for `konductor:{ns}:<kind>:<name>`, the Redis key of an object's hash. storage/keys.py lists all keys and
 -- fields. To see why a lock has only one holder, read lib/permits, lib/leases, lib/turns and permit_acquire.
 --
 -- An *object* is the state of one resource, such as a mutex. A *key* is one of the independent copies of a keyed
@@ -17,8 +17,8 @@
 --   `next_change_ms`, the time until the next such change, or -1.
 -- - Users may write anything under the Redis keys of their namespace, and a long call stops all other clients. So loops
 --   and reads have limits: see lib/base.
--- - Data in any earlier *format* must open: docs/redis.md numbers the formats. And during an upgrade, the functions of
---   the previous release work on the same data.
+-- - Data in any earlier *format* must open: tools/releases.py lists the formats. And during an upgrade, the functions
+--   of the previous release work on the same data.
 
 --@prelude lib/base
 --@prelude lib/operations

@@ -6,7 +6,9 @@ from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 
-# The releases without a tag, each with what its stored format has added.
+# The releases without a tag, each with what its stored format has added. Stored data has no version number: a format is
+# recognized by its fields, and one object may have parts of several. FIRST wrote format 1, and so on.
+# Format 12 adds `o:bound`, and the session and the ancestors of a script.
 FIRST: Final = "1be131b"
 SECOND: Final = "76ed8dc"  # keys and windows
 THIRD: Final = "83b5bbe"  # participants and guests

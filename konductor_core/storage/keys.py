@@ -1,4 +1,4 @@
-"""The layout of all keys and channels in Redis, and their names for Python. `docs/redis.md` shows them with redis-cli.
+"""The layout of all keys and channels in Redis, and their names for Python. `docs/redis.md` shows some with redis-cli.
 
 All keys of a namespace share the hash tag `{<namespace>}`. So one function may touch several objects of the namespace,
 an ACL user can be confined to it, and a cluster keeps it in one slot. Times are the server's milliseconds since 1970.
@@ -8,7 +8,7 @@ the name under which it is held. Several pods or clients with one holder name ar
 lease that belongs to a whole Job or run. A *guest* is a client from another namespace. The *keeper* is a pod's sidecar.
 
 `a -> b` means that the field or member `a` has the value or score `b`. Below a hash are its fields. Those without an
-explanation are described in `docs/redis.md`, or mean what they say.
+explanation mean what they say. `tests/docs/test_layout.py` compares this text with what a server holds.
 
 Namespaces:
 
@@ -20,7 +20,8 @@ Namespaces:
     konductor:{ns}:seq                    string  the last sequence number of any queue; renewed by waiters
     konductor:{ns}:request:<request>      hash    one waiting request; TTL 60 s, kept by heartbeats. For an
                                                   unscheduled pod, the controller asks as `pod/<uid>`: TTL 11 min
-        holder items priority seq since aged ttl pod uid node
+        holder items priority seq since aged pod uid node
+        ttl                       -1 or -2 for that of the object; with -1, a lease that would never end is refused
         guestpod guestuid         a guest has these in place of pod and uid, also in its lease
         look                      when its waiter asks next without being woken
         told                      when it got its last message
@@ -29,8 +30,9 @@ Namespaces:
         probe probed answered     for the check whether it is alive
         cancelled                 present once the request is cancelled
         client                    the ID of a client with a named holder
-        time work                 how new it is for onConflict, and its Job or pod
-        followed                  other requests of its holder wait with it, each as `member <request>` -> its member
+        time work                 how new it is for onConflict, and its Job or pod. A time without milliseconds, also
+                                  in `latest`, is a Job's scheduled or creation time, which has only whole seconds
+        followed member           other requests of its holder wait with it, each as `member <request>` -> its member
         competitor hold           what competes under onConflict
         winner lostat             the winner, and the mutex at which the request has lost
         listener                  the ID of the client's shared connections that take its messages
@@ -48,9 +50,10 @@ Namespaces:
     konductor:{ns}:denied                 string  JSON: gated pods whose request is refused; TTL 60 s
     konductor:{ns}:shortages              string  JSON: holds whose next pod lacks room; TTL 60 s
     konductor:{ns}:idle                   string  JSON: suspended Jobs, and finished pods that run on; TTL 60 s
-    konductor:{ns}:gated                  string  JSON: pods with unmet conditions of `wait-for`; TTL 60 s
+    konductor:{ns}:gated                  string  JSON: pods with unmet conditions of `wait-for`; TTL 60 s.
+                                                  `cronjob/NAME` has the type `Job` and the name `[@cronjob=NAME]`
     konductor:{ns}:origins                hash    pod -> JSON of its workload; TTL 7 days, kept by the controller
-    konductor:{ns}:evaluated              string  the gate evaluated last
+    konductor:{ns}:evaluated              string  the gate evaluated last; TTL 5 s
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
                                                   after a gap, and that after a change of Redis' address; TTL 24 h
     konductor:{ns}:holds                  zset    object, a newline and the holder of a hold -> when its lease was last
@@ -76,8 +79,15 @@ Namespaces:
 Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<name>:
 
     o                                     hash    the object
-        epoch owner labels created permits ttl policy bypass token extra
-        grants expiries refusals timeouts waited longest renewals
+        epoch created labels permits ttl maxhold policy window
+        owner                     who may change it: `cli`, `cr/<uid>`, or `cr/inherited` after a takeover
+        bypass                    maxBypass
+        token                     the last fencing token
+        extra                     the permits in use beyond one for each lease
+        grants expiries refusals timeouts renewals      counts since the epoch began
+        waited longest            the sum of all waits, and the longest
+        oldest                    with maxHold: all leases granted before this time have exceeded it
+        unsaved savedgrants saveduntil      see `lua/lib/saved_events.lua`
         last transitions          the last holder of a Lease resource, and how often its holder has changed
         calm                      until then, functions can skip `o:leases` and `o:queue`
         watched                   when the waiters behind the first one ask next without being woken
@@ -89,7 +99,8 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
         several                   a request for several objects has queued while there was a cap
         shared                    the object has had guests
         conflict                  onConflict
-        latest                    the newest request, as `<time> <work> <token that it has asked to stop> <holder>`
+        latest                    the newest request, as `<time> <work> <token that it has asked to stop> <holder>`.
+                                  A token with a leading zero is outdated, but its holder has not been asked yet
         slots                     the names of the slots
         idle                      the free slots, idle longest first
         overrides                 the permits of single keys, each as ` <key>=<permits>`
@@ -99,12 +110,20 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
         allslots alllimit narrowed      see `lua/lib/limits.lua`
         done executor sealed result     of a once whose task has completed
         failures failed failer reason   of a once whose task has failed
-    o:leases                              zset    holder -> expiry; +inf for a lease without an end
+    o:leases                              zset    holder -> expiry; +inf for a lease without an end. At a rate
+                                                  limit, the member is `<holder>#<request>`
     o:weights                             hash    holder -> permits, for leases of more than one
     o:lease:<holder>                      hash    a readable copy of one lease, which expires with the lease
-        token permits since ttl request pod uid node client slots
+        token permits since ttl uid node slots guestpod guestuid listed overdue
+        request                   empty once another request has joined the lease, and after a restore
+        pod                       outside pods: `/<holder>` within a `koncli exec`, and for a Python program that names
+                                  no holder `//process/<host>/<pid>-<start>-<machine>`. So is that of a request
+        client                    for a script under a default holder:
+                                  `script-<request>.<process>.<container>.<session>.<ancestors>`, for a Lease without
+                                  request and ancestors. That of 0.9.0 ends with the container
+        grace installation        present once the lease has been bound to its pod
         claim                     present until the waiter has confirmed the grant
-        shared                    the lease has members. In place of one pod, the hash then has, for each member,
+        shared member             the lease has members. In place of one pod, the hash then has, for each member,
                                   `member <uid> <node> <client> <pod>` -> its last expiry
         hold                      the lease outlasts its members
         adopted                   a process that is no member has renewed it by its token
@@ -114,9 +133,12 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
     o:clients:<holder>                    zset    client, expiry and member on three lines, in the order of that text
     o:spare:<holder>                      hash    a pod's lease as last renewed, for the grace period after an outage;
                                                   expires a day after the lease
+        token permits since ttl request pod uid guestpod guestuid node client slots shared listed adopted byname
+        overdue hold member
         ends                      the lease's expiry
         prolonged                 the lease has had a grace period
     o:hold:<holder>                       hash    the record of a hold: see `models/holds.py`; TTL as long as its run
+        holder lock state run outcome since granted ended token slots room overtakenby steps pods unlisted asked checked
     o:holds                               zset    object or key, a newline and the holder -> its rank in the status
     o:competitors                         hash    with onConflict: hold, Job, task or pod -> `<time> <hold> <winner>`
     o:competed                            zset    competitor -> when its entry was written; TTL of both keys a week
@@ -128,27 +150,41 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
 
 Barrier, with `o` for konductor:{ns}:barrier:<name>:
 
-    o                                     hash    epoch owner labels created expected quorum timeout cyclic phase
-                                                  cycle lastcycle deadline opened failed reason progress shown
-                                                  repeats
+    o                                     hash    the barrier
+        epoch owner labels created expected cyclic onfailure phase cycle lastcycle deadline opened failed reason
+        reopened progress shown repeats superseded aborted hold holdsuperseded queued
+        quorum timeout            0 for none
     o:arrivals                            zset    arrival -> when, of the current cycle
-    o:cycles                              zset    arrival -> the last cycle it arrived in (cyclic barriers only)
-    o:called                              hash    arrival -> the name of its Job or pod
-    o:coming                              zset    pods that will arrive: the ID, a line break, and the name
+    o:cycles                              zset    pod attempt or cyclic arrival -> the last cycle it arrived in
+    o:called                              hash    arrival -> the name of its Job or pod. Also notes, as
+                                                  ` <topic> <id>` -> `<cycle> <value>`, with the topics counted, tried,
+                                                  pool, attempt, added, present, failure, adopted, withdrawn, row and
+                                                  repeat. Unknown topics are ignored. A failure whose count has a
+                                                  leading zero may be repaired
+    o:coming                              zset    pods that will arrive: the ID, a line break, and the name; failed
+                                                  ones score 0 or less
 
 WaitGroup, with `o` for konductor:{ns}:waitgroup:<name>:
 
-    o                                     hash    epoch owner labels created phase anonymous added cycle lastcycle done
-                                                  progress shown repeats
+    o                                     hash    the wait group
+        epoch owner labels created phase added lastcycle done onfailure failed reason reopened progress shown repeats
+        superseded aborted
+        anonymous                 the number of pending members without a name
+        cycle                     its round
     o:members                             zset    member that is not done -> when it was added
-    o:finished                            zset    member that is done -> when
+    o:finished                            zset    member or pod attempt that is done -> when; 0 if it does not count
     o:called, o:coming                            as those of a barrier
 
 Gate, with `o` for konductor:{ns}:gate:<name>:
 
-    o                                     hash    epoch owner labels created conditions total timeout phase verdict
-                                                  override met reason checks deadline opened failed evaluated asked
-                                                  cycle progress shown
+    o                                     hash    the gate
+        epoch owner labels created total timeout met reason deadline opened failed evaluated asked cycle progress shown
+        superseded supersededchecks
+        conditions checks presentchecks     JSON
+        phase override verdict    the phase follows the manual override, or else the verdict of the conditions
+        moved                     when it last moved to another Kubernetes cluster
+        revised                   when it last moved, or its conditions changed
+        outdated                  of a key: its verdict is of earlier conditions
 
 Keyed objects of any kind. Each key of such an object is an object of its own, with `o` for
 konductor:{ns}:<kind>:<name>/<key>, where <key> is escaped as in references. The Redis keys of a key expire some time
@@ -161,17 +197,21 @@ after its last use:
         newest                    the key that was created last
         reach                     the longest TTL that a lease of a key had, if longer than the spec's
         resumes                   until then, no permits are granted
+        former                    the first epoch whose leases survive a replacement of the custom resource
+        succeeded succeededbegan      the newest `epoch` and `began` among the keys that have opened
                                                   or these of one key:
         keyed                     the version of its copy of the spec
         keyttl
         defaultkeyttl
         kept                      when the key expires
+        began                     when its oldest Job or pod was created
         wanted                    the last score in `o:wanted`
     o:keys                                zset    key -> when it is forgotten
     o:busy                                zset    key that is held or waited for -> number of holders and waiters
     o:ends                                zset    key -> when its use ends, or minus the moment since which it is idle
     o:lasting                             zset    key that does not expire -> its last use, or when its use ends
-    o:bound                               zset    of a deleted object: key and holder of a bound lease -> its expiry
+    o:bound                               zset    of a deleted object: key and holder of a bound lease -> its expiry,
+                                                  which a new resource of that name removes again; TTL 24 h
     o:wanted                              zset    of a key: request for several objects -> until when it counts
 
 Waiters of a barrier, wait group, gate or once:
@@ -182,12 +222,16 @@ Waiters of a barrier, wait group, gate or once:
 All kinds:
 
     o:did:<request>                       string  the reply to a request, for its retry; TTL 60 s;
-                                                  also did:expired/<holder> and did:released/<holder>
+                                                  also did:expired/<holder>, did:released/<holder>,
+                                                  did:withdrawn/<arrival>, did:last-epoch and did:last-token.
+                                                  did:asked/<uid> keeps for a day the time by which onConflict compares
+                                                  a pod, and did:parked/<uid> the hold in whose name the controller has
+                                                  asked a mutex with Skip for it. did:told/<uid> records for a week that
+                                                  the pod has learnt of its loss
     o:events                              stream  the last 500 or so events: type holder token permits detail
                                                   name slots pod waited result code, and key for events of a key
     o:saved                               stream  of an object with permits: 500 or so events that are not about
-                                                  requests; TTL 7 days, or its key's. lua/lib/saved_events.lua has the
-                                                  object's fields unsaved savedgrants saveduntil
+                                                  requests; TTL 7 days, or its key's
     o:history                             stream  of a keyed object with permits: the last 2,000 or so events about
                                                   the leases of its keys, with key and limit; TTL 7 days
     o:state                               channel `open|failed|progress <epoch> <cycle> <count> <target>`,

@@ -57,8 +57,8 @@ local PARTS = {
 --
 -- The state. `read_latch` sets these fields first. lib/latch_lifecycle clears the first three when a key ends with its
 -- parent.
---   state          A table of all fields of the hash, as text under the names that docs/redis.md lists. It is empty if
---                  the latch does not exist. `change` and `clear_fields` keep it up to date.
+--   state          A table of all fields of the hash, as text under the names that storage/keys.py lists. It is empty
+--                  if the latch does not exist. `change` and `clear_fields` keep it up to date.
 --   epoch          The start of the latch's present life in microseconds, as text. False if the latch does not exist.
 --                  `start_epoch` and `import` change it.
 --   fields         A table of the hash's fields that are still to be written, as text by name. `change` and `set` add a
