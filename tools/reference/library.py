@@ -32,6 +32,29 @@ _EXPLAIN_PACKAGE: Final = "konductor_core.explain."
 _WIDTH: Final = 100
 _OF_SCHEMAS: Final = ("Column", "Rule", "Shape")
 """Classes with which models describe their CRDs."""
+_INTERNAL: Final = {
+    "Acquiring": "send throw close",
+    "BarrierSpec": "flaw_for_holds",
+    "Checked": "warnings",
+    "Failure": "short_reason needs_manifest manual_repair logs_command rerun_command sentence",
+    "GateSpec": "conditions_hash",
+    "GateStatus": "superseded_checks",
+    "Hold": "admits",
+    "Konductor": "as_pod",
+    "LeaseBase": "may_be_replaced may_be_stopped is_ours",
+    "LeasesBase": "check_process",
+    "MutexStatus": "would_supersede",
+    "ObjectRef": "in_run relative_to",
+    "Pause": "stored parse in_force",
+    "SemaphoreSpec": "warnings of_key",
+    "Settings": "holder_is_shared holder_is_default url_from route redis",
+    "SlotPause": "line parse_lines",
+    "Spec": "of_key",
+    "WouldBlock": "retry_hint",
+}
+"""Members that only Konductor's own programs use. The page leaves them out, because what it shows is public."""
+_INTERNAL_CLASSES: Final = ("RedisUrl", "Route")
+"""Classes to which only such members lead."""
 _DEFAULTS: Final = {"EXIST_TIMEOUT / 1000": str(EXIST_TIMEOUT // 1000)}
 
 
@@ -43,7 +66,8 @@ def library_page() -> str:
     for public in (*publics, options):
         bases = public.mro() if isinstance(public, griffe.Class) else []
         for item in (public, *(base for base in bases if base.name != public.name)):
-            if (item.is_class or item.is_function) and not item.name.startswith(("Async", "_", *_OF_SCHEMAS)):
+            is_hidden = item.name.startswith(("Async", "_", *_OF_SCHEMAS)) or item.name in _INTERNAL_CLASSES
+            if (item.is_class or item.is_function) and not is_hidden:
                 shown.setdefault(item.path, item)
     blocks = [_HEAD]
     for title, module in (
@@ -70,6 +94,8 @@ def _section(item: griffe.Object) -> Iterator[str]:
     own = dict(item.members)
     for namesake in (base for base in item.mro() if base.name == item.name):
         own = {**namesake.members, **own}
+    for name in _INTERNAL.get(item.name, "").split():
+        del own[name]  # fails if the member was renamed, and would thus be shown again
     if bases := [base.name for base in item.mro() if base.name != item.name and not base.name.startswith("_")]:
         yield f"It also has the members of {', '.join(f'[{name}](#{name.lower()})' for name in bases)}."
     if item.name.endswith(("Konductor", "Spec")) and isinstance(init := own.get("__init__"), griffe.Function):
