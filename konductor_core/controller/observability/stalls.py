@@ -7,6 +7,9 @@ wait.
 Among pods with `early-release: ready`, progress is a holder that becomes ready. Konductor deletes broken holders, and
 their replacements queue again, so counting their grants would hide that no pod ever starts.
 
+A new leader has seen no earlier snapshot. It counts a stall from when the oldest waiter joined the queue, or from the
+last progress that the snapshot shows, such as the newest holder's grant, if that was later.
+
 A *snapshot* (`status`) is the state of an object, as read from Redis. A *keyed* object has many independent copies, its
 *keys*, each with snapshots of its own. An *arrival* is the counting of a pod at a barrier. An object's *epoch* changes
 when it is reset or created again.
