@@ -4,7 +4,6 @@
 renews the pod's *leases*: its granted locks and permits. `main` answers the keeper's hooks.
 """
 
-import asyncio
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -221,6 +220,8 @@ def keep(
     )
     with keeper.failing_by_hook() if no_wait else nullcontext():
         if api:
+            import asyncio
+
             from konductor_sidecar.api import keeper as with_api
 
             asyncio.run(with_api.keep(options, loopback=not no_loopback))

@@ -19,7 +19,7 @@ from koncli.terminated import TerminatedError
 from konductor_core.client import Konductor
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
-from konductor_sidecar import app_exit, delegate
+from konductor_sidecar import delegate
 from konductor_sidecar._sync.pod_leases import PodLeases
 from konductor_sidecar.losses import react
 from konductor_sidecar.volume import Volume, root
@@ -87,6 +87,8 @@ class KeeperOptions(NamedTuple):
             wake()
 
         if self.release_after and pod_uid:
+            from konductor_sidecar import app_exit
+
             app_exit.watch(app_exit.AppProcesses(pod_uid, self.release_after), note_exit)
 
 

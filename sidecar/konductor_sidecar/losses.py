@@ -3,7 +3,6 @@
 import signal
 import threading
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.formats import message
@@ -14,7 +13,7 @@ if TYPE_CHECKING:
 
 __all__ = ["react"]
 
-TERMINATION_LOG: Final = Path("/dev/termination-log")
+TERMINATION_LOG: Final = "/dev/termination-log"
 GUARD: Final = "konductor-guard"
 """The name of the thread that runs `_guard`."""
 GUARD_INTERVAL: Final = 0.05
@@ -41,7 +40,8 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
 
 def _leave_message(text: str) -> None:
     """Write the keeper's termination message. It tells the controller that the app's exit code 0 is no success."""
-    with suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8") as file:  # only a kubelet creates it
+    # Only a kubelet creates the file.
+    with suppress(OSError), open(TERMINATION_LOG, "r+", encoding="utf-8") as file:  # noqa: PTH123 - pathlib is slow to import
         file.write(text)
 
 

@@ -2,11 +2,11 @@
 
 The processes of other pods and of the node may be visible there too.
 """
+# ruff: noqa: PTH123, PTH208 - pathlib is slow to import
 
 import os
 import re
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -24,17 +24,18 @@ def send(pod_uid: str, number: int, is_meant: Callable[[str], bool] = lambda _: 
     `is_meant` selects processes by their container, in the form that `container_of` returns.
     """
     signalled = []
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit() and int(entry.name) != os.getpid():
+    for pid in os.listdir("/proc"):
+        if pid.isdigit() and int(pid) != os.getpid():
+            process = f"/proc/{pid}"
             with suppress(OSError):  # it has ended, or belongs to another user
-                container = container_of(entry, pod_uid)
-                if container is not None and is_meant(container) and not _is_sidecar(entry):
-                    os.kill(int(entry.name), number)  # not every build of Python, and not every sandbox, has pidfds
+                container = container_of(process, pod_uid)
+                if container is not None and is_meant(container) and not _is_sidecar(process):
+                    os.kill(int(pid), number)  # not every build of Python, and not every sandbox, has pidfds
                     signalled.append(container)
     return signalled
 
 
-def container_of(process: Path, pod_uid: str) -> str | None:
+def container_of(process: str | os.PathLike[str], pod_uid: str) -> str | None:
     """Return the container of a process as `NAME/ID`, with a new ID for each start; None if it is not of this pod.
 
     For each start of a container, the kubelet mounts a file of the pod's directory as its termination log. Anybody can
@@ -45,12 +46,17 @@ def container_of(process: Path, pod_uid: str) -> str | None:
     it.
     """
     uid = pod_uid.encode()
-    mounts = (process / "mountinfo").read_bytes()
+    mounts = _read(f"{process}/mountinfo")
     if match := re.search(rb"(?m)^\S+ \S+ \S+ \S*/" + re.escape(uid) + rb"/containers/(\S+) ", mounts):
         return match[1].decode(errors="replace")
-    variables = (process / "environ").read_bytes().split(b"\0")
+    variables = _read(f"{process}/environ").split(b"\0")
     return UNKNOWN if b"KONDUCTOR_POD_UID=" + uid in variables else None
 
 
-def _is_sidecar(process: Path) -> bool:
-    return b"konductor-sidecar" in (process / "cmdline").read_bytes()
+def _is_sidecar(process: str) -> bool:
+    return b"konductor-sidecar" in _read(f"{process}/cmdline")
+
+
+def _read(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()

@@ -35,7 +35,7 @@ def parsed(container):
     with ExitStack() as stack:
         stack.enter_context(mock.patch.dict(os.environ, variables))
         stack.enter_context(mock.patch.object(keeper, "failing_by_hook", nullcontext))
-        stack.enter_context(mock.patch.object(cli, "asyncio", mock.Mock(run=lambda work: next(work.__await__(), None))))
+        stack.enter_context(mock.patch("asyncio.run", lambda work: next(work.__await__(), None)))
         for name, (module, function) in WORK.items():
             stack.enter_context(mock.patch.object(module, function, recorder(name)))
         assert cli.perform(container["args"]) == 0
