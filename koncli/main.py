@@ -11,6 +11,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from koncli.environment import restore_locale
+from koncli.lazy_imports import defer_imports
 from koncli.terminated import TerminatedError, end_on
 
 if TYPE_CHECKING:
@@ -76,6 +77,7 @@ def main() -> int:
     arguments = sys.argv[1:]
     # Garbage collection while hundreds of modules load, and again at the end, took a fifth of the run time.
     gc.set_threshold(100_000)
+    defer_imports()
     try:
         _listen_to_signals()
         restore_locale()

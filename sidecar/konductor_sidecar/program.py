@@ -10,6 +10,7 @@ import _signal  # type: ignore[import-not-found,unused-ignore]
 import gc
 import sys
 
+from koncli.lazy_imports import defer_imports
 from koncli.terminated import TerminatedError, end_on
 
 SIGNALS = (_signal.SIGINT, _signal.SIGTERM)
@@ -49,6 +50,7 @@ def run(arguments: list[str]) -> int:
         code = _relay(arguments)
         if code is not None:
             return code
+        defer_imports()
         gc.disable()  # garbage collection while modules load would take a third of the time
         from konductor_sidecar.cli import perform
 

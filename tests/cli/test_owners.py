@@ -11,7 +11,9 @@ import time
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
+import click
 import pytest
+import redis
 
 import koncli
 import konductor_core
@@ -214,7 +216,7 @@ def test_the_renewer_needs_no_file_and_has_none_of_the_callers_pipes(host):
 @pytest.mark.usefixtures("short_ttl")
 def test_the_renewer_needs_none_of_konclis_files(host):
     copy = host.cwd / "installed"
-    for package in (koncli, konductor_core):
+    for package in (koncli, konductor_core, click, redis):
         shutil.copytree(package.__path__[0], copy / package.__name__)
     # The installed packages are out of reach, or an import would still find its file there.
     program = "import sys, koncli.main; assert 'installed' in koncli.__file__; sys.exit(koncli.main.main())"

@@ -1,0 +1,39 @@
+"""Spares `koncli` and `konductor-sidecar` the imports that they never use. Most of their run time is imports.
+
+Only the entry points of those programs call this module. It changes the whole process, so the library must not.
+"""
+
+import sys
+
+_LIBRARIES = ("click", "redis")
+_UNUSED_MODULES = ("click.termui", "redis.auth", "redis.cache", "redis.commands", "redis.himport", "redis.typing")
+"""Modules that those libraries import for features which no renewal or release uses, such as prompts and caching."""
+
+
+def defer_imports() -> None:
+    """From now on, let click, redis-py and the standard library defer imports until first use. Needs Python 3.15.
+
+    A process that holds a lock must not depend on a later import: it may then lack descriptors or memory, or `uvx` may
+    have deleted its files. So the modules of Konductor, click and redis-py still import each other at once.
+    """
+    if sys.version_info >= (3, 15):
+        sys.set_lazy_imports_filter(_is_lazy)
+        sys.set_lazy_imports("all")
+
+
+def _is_lazy(importer: str | None, imported: str, _names: tuple[str, ...] | None) -> bool:
+    """Return whether the module `importer` may defer its import of the module `imported`."""
+    if importer is None:  # code that `exec` runs, such as a Jinja template
+        return False
+    if _is_standard(importer):
+        return True
+    module = sys.modules.get(importer)
+    if importer.partition(".")[0] in _LIBRARIES:
+        # A package only offers the names of its modules, and `import redis` would load nearly all of them.
+        is_package = hasattr(module, "__path__")
+        return is_package or _is_standard(imported) or imported.startswith(_UNUSED_MODULES)
+    return imported in getattr(module, "__lazy_modules__", ())  # the filter overrules that list
+
+
+def _is_standard(module: str) -> bool:
+    return module.partition(".")[0] in sys.stdlib_module_names
