@@ -47,9 +47,6 @@ sys.exit({function}())
 """
 """A program. Without Python's module `site` it hears signals sooner."""
 
-_IMPORT_OF_ASYNCIO: Final = re.compile(rb"^(?=(?:from redis )?import asyncio|from (?:redis\.)?asyncio)", re.MULTILINE)
-"""Matches the start of a line that imports asyncio or redis.asyncio, where the keyword `lazy` of Python 3.15 goes."""
-
 _LAZY: Final = "import kopf, kubernetes.aio.client, kubernetes.aio.config, sys; print(*sys.modules, sep='\\n')"
 
 
@@ -80,7 +77,6 @@ def packages(lock: Path) -> None:
     _copy_libraries()
     if (PACKAGES / "kubernetes").is_dir():
         _drop_unused_models()
-    _defer_asyncio(PACKAGES / "redis")
     _compile(PACKAGES)
     _drop_docstrings(PACKAGES / "redis", PACKAGES / "click")
 
@@ -118,13 +114,6 @@ def _drop_unused_models() -> None:
         for path in (PACKAGES / "kubernetes" / folder).glob("[a-z]*.py"):
             if path not in loaded:
                 path.unlink()
-
-
-def _defer_asyncio(redis: Path) -> None:
-    """Make redis-py's modules for threads import asyncio at first use. It would take 4 MB of koncli's 32."""
-    for path in redis.rglob("*.py"):
-        if not path.is_relative_to(redis / "asyncio"):
-            path.write_bytes(_IMPORT_OF_ASYNCIO.sub(b"lazy ", path.read_bytes()))
 
 
 def _copy_libraries() -> None:

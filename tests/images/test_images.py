@@ -70,17 +70,12 @@ def test_exec_fits_into_the_memory_limit_that_the_webhook_asks_for(engine, url):
     assert done.returncode == 0, done.stderr
 
 
-def test_a_client_for_threads_loads_asyncio_only_when_something_uses_it(engine, url):
-    script = (
-        "import sys, konductor_core, redis\n"
-        f"k = konductor_core.Konductor({url!r})\n"
-        "k.mutex('m').define()\n"
-        "with k.mutex('m'):\n"
-        "    print('asyncio' in sys.modules)\n"
-        "print(redis.asyncio.Redis.__module__)\n"
-    )
-    done = engine.run(tag(SMALLEST), "/opt/konductor/python/bin/python3", "-c", script)
-    assert done.stdout.split() == ["False", "redis.asyncio.client"], done.stderr
+def test_koncli_holds_a_lock_without_asyncio_or_the_commands_of_redis_py(engine, url):
+    assert engine.run(tag(SMALLEST), "koncli", "mutex", "create", "m", KONDUCTOR_REDIS_URL=url).returncode == 0
+    koncli = ["/opt/konductor/python/bin/python3", "-ISX", "importtime", "/opt/konductor/bin/koncli"]
+    done = engine.run(tag(SMALLEST), *koncli, "exec", "--mutex", "m", "--", "koncli", "-h", KONDUCTOR_REDIS_URL=url)
+    assert done.returncode == 0, done.stderr
+    assert {"redis.connection", "redis.client", "asyncio"} & {*done.stderr.split()} == {"redis.connection"}
 
 
 def test_the_image_of_koncli_takes_arguments_or_a_script(engine: Engine) -> None:
