@@ -3,14 +3,13 @@
 Twenty pods start together. Each app first prints the time, and the CPU time of its pod's control group. So the figures
 include what the runtime does inside a container before its program starts, but not the kubelet and containerd.
 
-A *floor* is a pod without Konductor that has only the costs that this design cannot avoid. The first floor has two more
-containers. The second adds a postStart hook, as the sidecar has. The last also starts Python and imports click and
-redis-py, which the sidecar needs, so compare Konductor with the last floor. The kinds of pods take turns.
+A *floor* runs without Konductor, and has only costs that this design cannot avoid: in a stage, two more containers that
+do nothing. The pods without the hook show what the prompt stop of a starting sidecar costs. The kinds take turns.
 
-The three tables have the time until the median pod's app starts, a pod's CPU time beyond that of a plain pod, and the
-parts of that CPU time: the sidecar (the *keeper*), the init container that waits and acquires, and the keeper's hook.
-The init container and the hook each start Python, and import next to nothing. The keeper also pays for Konductor's
-modules, the TLS connection and the calls to Redis.
+The three tables have the parts of a single pod's CPU time, the CPU time of the median pod of a stage, and the time
+until its app starts. The parts are the sidecar (the *keeper*), the init container that waits and acquires, and the
+keeper's postStart hook. The init container and the hook each start Python, and import next to nothing. The keeper also
+pays for click, redis-py, Konductor's modules, the TLS connection and the calls to Redis.
 """
 
 import argparse
@@ -26,7 +25,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line, median, ratios
 from benchmarks.last_release import PRESENT, RELEASE, ROOT
-from benchmarks.pod_start import NOW, PODS_IN_STAGE, SETTLE, annotated, floor, plain, prepare
+from benchmarks.pod_start import NOW, PODS_IN_STAGE, SETTLE, annotated, floor, plain, prepare, without_sidecar
 from benchmarks.pods import PYTHON
 from tests.e2e.cluster import Document, Namespace, install, kubectl, redis_cli
 from tools.stamps import REGISTRY
@@ -36,11 +35,8 @@ if TYPE_CHECKING:
 
 ACCOUNTS: Final = "/sys/fs/cgroup/cpuacct"
 SCRIPT: Final = f"{NOW}; cat /accounts/kubepods/*/pod$OWN_UID/cpuacct.usage"
-IMPORTS: Final = "import gc, os; gc.disable(); import click, redis; os._exit(0)"
-"""The two packages that a keeper must have."""
-PLAIN: Final = "plain pods"
-HOOKED: Final = "floor: those, and a hook that does nothing"
-FLOOR: Final = "floor: those, and an import of click and redis-py"
+INJECTED: Final = "a wait and an acquire"
+RELEASED: Final = f"{INJECTED}, {RELEASE}"
 
 
 class Stage(NamedTuple):
@@ -95,6 +91,12 @@ def copy_of(template: Document, image: str) -> Document:
     manifest["metadata"] = {**plain()["metadata"], **kept}
     for container in manifest["spec"]["initContainers"]:
         container["image"] = image
+    return manifest
+
+
+def without_hook(manifest: Document) -> Document:
+    """Remove the postStart hook from the sidecar of an injected pod."""
+    del manifest["spec"]["initContainers"][0]["lifecycle"]
     return manifest
 
 
@@ -153,14 +155,10 @@ def profile(namespace: Namespace, rounds: int) -> list[Line]:
         lambda: copy_of(template, image),
         with_hook,
         lambda: with_python(image, "import os; os._exit(0)"),
-        lambda: with_python(image, IMPORTS),
     ]
-    present, idle, python, imports = zip(
-        *([parts(namespace, make()) for make in kinds] for _ in range(rounds)), strict=True
-    )
+    present, idle, python = zip(*([parts(namespace, make()) for make in kinds] for _ in range(rounds)), strict=True)
     rows = {
         "the keeper": [each.sidecar for each in present],
-        "floor: a container that imports click and redis-py": [each.init for each in imports],
         "the acquire container": [each.init for each in present],
         "floor: a container whose Python does nothing": [each.init for each in python],
         "floor: a container that does nothing": [each.init for each in idle],
@@ -175,12 +173,12 @@ def measure(namespace: Namespace, rounds: int) -> dict[str, list[Line]]:
     template = injected(namespace)
     image = template["spec"]["initContainers"][0]["image"]
     kinds: dict[str, Callable[[], Document]] = {
-        PLAIN: plain,
+        "plain pods": plain,
         "floor: two containers that do nothing": floor,
-        HOOKED: with_hook,
-        FLOOR: lambda: with_python(image, IMPORTS),
-        "a wait and an acquire": lambda: copy_of(template, image),
-        f"a wait and an acquire, {RELEASE}": lambda: copy_of(template, f"{REGISTRY}/konductor-slim:{RELEASE}"),
+        RELEASED: lambda: copy_of(template, f"{REGISTRY}/konductor-slim:{RELEASE}"),
+        INJECTED: lambda: copy_of(template, image),
+        "both without the hook": lambda: without_hook(copy_of(template, image)),
+        "both without a sidecar": without_sidecar,
     }
     for make in kinds.values():
         stage(namespace, make, 1)
@@ -190,19 +188,14 @@ def measure(namespace: Namespace, rounds: int) -> dict[str, list[Line]]:
             sleep(SETTLE)
             stages[name].append(stage(namespace, make, PODS_IN_STAGE))
     starts = {name: [each.start for each in found] for name, found in stages.items()}
-    plains = stages.pop(PLAIN)
-    added = {
-        name: [(a.cpu - b.cpu) * 1e3 for a, b in zip(found, plains, strict=True)] for name, found in stages.items()
-    }
-    return {"added cpu": _lines(added, "ms", 0.8), "added delay": _lines(starts, "s", 0.9)}
+    cpu = {name: [each.cpu * 1e3 for each in found] for name, found in stages.items()}
+    return {"added cpu": _lines(cpu, "ms", 0.7), "added delay": _lines(starts, "s", 0.8)}
 
 
 def _lines(samples: dict[str, list[float]], unit: str, target: float) -> list[Line]:
-    *_, present, released = samples.values()
     return [
         *(line(name, values, unit) for name, values in samples.items()),
-        line(f"{PRESENT} / {RELEASE}", ratios(present, released), target=at_most(target)),
-        line(f"the last floor / {RELEASE}", ratios(samples[FLOOR], released)),
+        line(f"{PRESENT} / {RELEASE}", ratios(samples[INJECTED], samples[RELEASED]), target=at_most(target)),
     ]
 
 
