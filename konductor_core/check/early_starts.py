@@ -28,12 +28,14 @@ if TYPE_CHECKING:
 
     from konductor_core.check.documents import Json
     from konductor_core.check.findings import Finding, Search
+    from konductor_core.check.steps import PodStep
 
 __all__ = [
     "CronJobBarriers",
     "SharedBarrier",
     "barriers_between_cron_jobs",
     "shared_barriers",
+    "steps_in_commands",
     "unkeyed_spec",
 ]
 
@@ -68,7 +70,7 @@ class CronJobBarriers:
         ]
         arrivals = _objects_in(Annotation.ARRIVE_BARRIER, waiter, namespace)
 
-        steps = [step for command in _commands(waiter.template) for step in steps_of(command, namespace)]
+        steps = steps_in_commands(waiter.template, namespace)
         arrivals_in_commands = [step.ref for step in steps if step.verb == "arrive"]
         if with_commands:
             waits += [step.ref for step in steps if step.verb == "wait"]
@@ -178,13 +180,15 @@ def _objects_in(annotation: Annotation, cron_job: Waiter, namespace: str) -> lis
     return []
 
 
-def _commands(template: Json) -> Iterator[list[str]]:
-    """Yield the command line of each container of a pod template that mentions koncli."""
+def steps_in_commands(template: Json, namespace: str) -> list[PodStep]:
+    """Return what the calls of koncli in the commands of a pod template's containers do."""
     pod_spec = mapping_in(template, "spec")
+    steps: list[PodStep] = []
     for container in (*items_in(pod_spec, "initContainers"), *items_in(pod_spec, "containers")):
         words = [str(word) for field in ("command", "args") for word in list_in(container, field)]
         if any(PROGRAM in word for word in words):
-            yield words
+            steps += steps_of(words, namespace)
+    return steps
 
 
 def _barriers_among(refs: Iterable[ObjectRef]) -> frozenset[ObjectRef]:

@@ -104,9 +104,34 @@ def listed(*bodies: Json) -> dict[str, dict[str, str]]:
         (template(api="true", inject="False"), False),
     ],
 )
-@pytest.mark.parametrize("kind", ["Job", "CronJob", "StatefulSet"])
+@pytest.mark.parametrize("kind", ["Job", "CronJob", "DaemonSet"])
 def test_a_workload_is_listed_if_it_has_the_local_api(kind, pods, is_listed):
     assert listed(workload(f"{kind}/w", pods)) == ({f"{kind.lower()}/w": {"api-locks": ""}} if is_listed else {})
+
+
+@pytest.mark.parametrize(
+    "kind, script, detail",
+    [
+        ("Job", "for f in *; do ./load $f; koncli waitgroup done files; done", "waitgroup/files"),
+        ("CronJob", "koncli waitgroup done b && koncli waitgroup done a", "waitgroup/a, waitgroup/b"),
+        ("Job", "koncli waitgroup done files --member $FILE", ""),
+        ("Job", "koncli barrier arrive files", ""),
+        ("Deployment", "koncli waitgroup done files", ""),
+    ],
+)
+def test_a_job_is_listed_if_its_command_reports_unnamed_tasks(kind, script, detail):
+    expected = {f"{kind.lower()}/w": {"unnamed-tasks": detail}} if detail else {}
+    assert listed(workload(f"{kind}/w", template(script))) == expected
+
+
+def test_a_stateful_set_is_listed_if_its_pods_wait_for_a_lock_or_a_latch():
+    changes = listed(
+        workload("StatefulSet/standby", template(acquire_lease="leader")),
+        workload("StatefulSet/staged", template(wait_barrier="loaded")),
+        workload("StatefulSet/replaced-before", template(wait_for="job/migrate")),
+        workload("Deployment/web", template(acquire_lease="leader")),
+    )
+    assert changes == {"statefulset/standby": {"outdated-pods": ""}, "statefulset/staged": {"outdated-pods": ""}}
 
 
 @pytest.mark.parametrize("namespace", [*NAMESPACES, "unlisted"])

@@ -39,6 +39,14 @@ class Change(Enum):
         "a container that names Konductor only to read a variable such as $KONDUCTOR_RUN is not detected as a client",
         "if it uses koncli or the library, name it in konductor.io/connect",
     )
+    UNNAMED_TASKS = (
+        "an unnamed waitgroup done of a pod that retries a Job counts only beyond the earlier pod's calls",
+        "if a retry resumes, and reports only the remaining tasks, give the tasks names",
+    )
+    OUTDATED_PODS = (
+        "a StatefulSet's pod that waits for a lock, a barrier or the like is replaced once its template is outdated",
+        "expect a standby to join the back of the queue in a rollout",
+    )
 
     @property
     def id(self) -> str:
@@ -60,6 +68,9 @@ class Affected(NamedTuple):
 UNSEEN: Final = (
     "manifests that are not applied, and tools that have no pod or Job now, such as Airflow between its runs",
     "scripts that call koncli mutex lock and its like: a lock now lasts as long as the Unix session that took it",
+    "scripts that unlock for another script, give an option of koncli twice, or split a generated holder name",
+    "runbooks that use koncli rerun, delete pods with --force, edit a gated pod, or delete a lock to free it",
+    "CI that uses koncli local run, koncli doctor, or kubectl with --warnings-as-errors",
     "a Redis with Sentinel or Cluster: each grant waits for all replicas, so list all Sentinels in the URL",
     "Python environments: koncli and the library need redis-py 8.2.1 and click 8.5.1",
     "the release of koncli and the library in your images: docs/upgrades.md#find-old-clients-and-pods",

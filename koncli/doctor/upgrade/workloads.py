@@ -5,15 +5,17 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from koncli.doctor.upgrade.changes import Affected, Change
+from konductor_core.check.early_starts import steps_in_commands
 from konductor_core.check.selector_faults import ANY_TIME, Waiter, WrittenSelector
 from konductor_core.check.templates import templates_in
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.sentences import named
-from konductor_core.pods.annotations import PREFIX, Annotation, resembled
+from konductor_core.pods.annotations import ACQUIRES, PREFIX, WAITS, Annotation, resembled
 from konductor_core.pods.due_jobs import CronJobSchedule, due_jobs
 from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import TemplateVariables, Variables
 from konductor_core.rules.schedules import FIRST_CREATED
+from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubeObject, KubePod, containers_of
 from konductor_core.values.references import Typo
 from konductor_webhook.injection.connection import is_detected
@@ -49,6 +51,10 @@ def affected_workloads(inventory: Inventory) -> Iterator[Affected]:
             yield Affected(Change.SLIPS, *place, ", ".join(names))
         if _is_annotated(pod) and Annotation.CONNECT not in pod.annotations and (names := _reading_containers(pod)):
             yield Affected(Change.READ_VARIABLES, *place, ", ".join(names))
+        if workload.kind in {"Job", "CronJob"} and (names := _groups_with_unnamed_tasks(pod, workload.namespace)):
+            yield Affected(Change.UNNAMED_TASKS, *place, ", ".join(names))
+        if workload.kind == "StatefulSet" and pod.annotations.keys() & {*WAITS.values(), *ACQUIRES.values()}:
+            yield Affected(Change.OUTDATED_PODS, *place)
     yield from _affected_selectors(inventory)
 
 
@@ -70,6 +76,12 @@ def _reading_containers(pod: KubePod) -> list[str]:
         if without_variable_reads(code) != code and not is_detected(container, ""):
             names.append(container["name"])
     return names
+
+
+def _groups_with_unnamed_tasks(pod: KubePod, namespace: str) -> list[str]:
+    """Return the wait groups for which the pod's commands call `koncli waitgroup done` without naming a task."""
+    arrivals = [step for step in steps_in_commands(pod.body, namespace) if step.verb == "arrive"]
+    return sorted({step.ref.id for step in arrivals if step.ref.kind == Kind.WAITGROUP and not step.arrival})
 
 
 def _affected_selectors(inventory: Inventory) -> Iterator[Affected]:
