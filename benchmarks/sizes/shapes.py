@@ -65,6 +65,13 @@ def _job(name: str, **annotations: str) -> Manifest:
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": {"template": template}}
 
 
+def _cron_job(name: str, schedule: str, stage: str = "", wait_for: str = "") -> Manifest:
+    """Return a CronJob whose run is the scheduled date, and whose Jobs have the label `stage`."""
+    job = _job(name, run="$(scheduled:%Y-%m-%d)", wait_for=wait_for)
+    template = {"metadata": {"labels": {"stage": stage or name}}, "spec": job["spec"]}
+    return {**job, "kind": "CronJob", "spec": {"schedule": schedule, "jobTemplate": template}}
+
+
 def _objects(site: Site, size: int) -> None:
     specs: list[tuple[str, dict[str, Any]]] = [
         ("Mutex", {}),
@@ -106,6 +113,21 @@ def _stages(site: Site, size: int) -> None:
     site.write([_resource("Mutex", "m0"), _resource("Mutex", "m1"), *barriers, *jobs])
 
 
+def _cron_chain(site: Site, size: int) -> None:
+    site.write(_cron_job(f"c{n}", _schedule(n), wait_for=f"cronjob/c{n - 1}" if n else "") for n in range(size))
+
+
+def _cron_fan(site: Site, size: int) -> None:
+    """Half of the CronJobs each wait for all CronJobs of the other half."""
+    extracts = [_cron_job(f"extract-{n}", _schedule(n), "extract") for n in range(size // 2)]
+    reports = [_cron_job(f"report-{n}", _schedule(size + n), wait_for="job[stage=extract]") for n in range(size // 2)]
+    site.write([*extracts, *reports])
+
+
+def _schedule(minute_of_day: int) -> str:
+    return f"{minute_of_day % 60} {minute_of_day // 60} * * *"
+
+
 # ------------------------------------------------------------------ data in Redis
 
 
@@ -142,6 +164,16 @@ def _histories(site: Site, size: int) -> None:
         mutex.define()
         for lease_number in range(LEASES_PER_HISTORY):
             mutex.lock(holder=f"w{lease_number}", ttl="1h").release()
+
+
+def _programs(site: Site, size: int) -> None:
+    """One program without `holder=` has taken each mutex several times, so each lease has another holder."""
+    for n in range(size):
+        mutex = site.k.mutex(f"m{n}")
+        mutex.define()
+        for _ in range(LEASES_PER_HISTORY):
+            mutex.lock(ttl="1h").release()
+        mutex.lock(ttl="1h")
 
 
 def _chain(site: Site, size: int) -> None:
@@ -211,6 +243,7 @@ SHAPES: Final = {
     "histories": Shape(
         f"mutexes with {LEASES_PER_HISTORY} past leases", 10, _histories, ("events", "events -o yaml", "ui /pipeline")
     ),
+    "programs": Shape("mutexes of one program", 10, _programs, ("history mutex/m0", "explain", _TOP, "ui /pipeline")),
     "chain": Shape("waits in a chain", 200, _chain, ("explain w{N}", "explain -o json", _TOP, "ui /pipeline")),
     "several": Shape(
         "mutexes of one request",
@@ -221,8 +254,11 @@ SHAPES: Final = {
     "check-wide": Shape("Jobs at one barrier", 100, _wide_pipeline, (_CHECK,)),
     "check-deep": Shape("Jobs in a chain of `wait-for`", 100, _deep_pipeline, (_CHECK,)),
     "check-stages": Shape("Jobs in a chain of barriers", 50, _stages, (_CHECK,)),
+    "check-cron-chain": Shape("CronJobs in a chain", 30, _cron_chain, (_CHECK,)),
+    "check-cron-fan": Shape("CronJobs that await each other's label", 30, _cron_fan, (_CHECK,)),
     "local-wide": Shape("Jobs at one barrier", 10, _wide_pipeline, ("local run all.yaml --redis-url {URL}",)),
     "local-deep": Shape("Jobs in a chain of `wait-for`", 10, _deep_pipeline, ("local run all.yaml --redis-url {URL}",)),
     "rerun": Shape("failed Jobs", 30, _nothing, ("rerun chain {N}", "rerun fan {N}")),
+    "backfill": Shape("Jobs of CronJobs", 30, _nothing, ("rerun missing {N}", "rerun backfill {N}", "rerun range {N}")),
 }
 """By the name that `--only` takes."""
