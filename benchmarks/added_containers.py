@@ -97,6 +97,7 @@ def copy_of(template: Document, image: str) -> Document:
 def without_hook(manifest: Document) -> Document:
     """Remove the postStart hook from the sidecar of an injected pod."""
     del manifest["spec"]["initContainers"][0]["lifecycle"]
+    manifest["metadata"]["annotations"]["konductor.io/inject"] = "false"  # or the webhook would restore the hook
     return manifest
 
 
@@ -110,16 +111,22 @@ def accounted(manifest: Document) -> Document:
     return manifest
 
 
+def images_and_hooks(manifest: Document) -> list[tuple[str, object]]:
+    """Return what tells the kinds of pods apart."""
+    containers = manifest["spec"].get("initContainers", ())
+    return [(container["image"], container.get("lifecycle")) for container in containers]
+
+
 def stage(namespace: Namespace, make: Callable[[], Document], pods: int) -> Stage:
     """Create pods together, and run them to their end."""
     manifests = [accounted(make()) for _ in range(pods)]
     names = [f"pod/{manifest['metadata']['name']}" for manifest in manifests]
     given = json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests})
     began = time()
-    images = namespace("create", "-ojsonpath={.spec.initContainers[*].image}{' '}", "-f-", given=given).split()
-    if {*images} != {each["image"] for each in manifests[0]["spec"].get("initContainers", ())}:
-        raise SystemExit(f"the webhook has changed the images to {sorted({*images})}")
+    namespace("create", "-f-", given=given)
     namespace("wait", *names, "--for=jsonpath={.status.phase}=Succeeded", "--timeout=300s")
+    if images_and_hooks(namespace.get(names[0])) != images_and_hooks(manifests[0]):
+        raise SystemExit(f"the webhook has changed the init containers of {names[0]}")
     printed = [namespace("logs", name, "-c", "main").split() for name in names]
     namespace("delete", *names, "--wait=false")
     return Stage(median([float(at) - began for at, _ in printed]), median([int(cpu) / 1e9 for _, cpu in printed]))
