@@ -98,7 +98,7 @@ def main() -> int:
     """Run on the cluster of KONDUCTOR_E2E_KUBECONFIG, and print the report."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.wait_for", description=__doc__.partition("\n")[0])
     parser.add_argument("--rounds", type=int, default=15, help="starts of each kind of pod (15)")
-    parser.add_argument("--only", choices=["fan-in"], help="measure only this")
+    parser.add_argument("--only", choices=["fan-in", "wait-for"], help="measure only this")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     given = parser.parse_args()
     if not os.environ.get("KONDUCTOR_E2E_KUBECONFIG"):
@@ -108,9 +108,9 @@ def main() -> int:
     install()
     name = f"konductor-bench-{secrets.token_hex(3)}"
     teams = [f"{name}-{number}" for number in range(NAMESPACES)]
-    tables = {"fan-in": fan_ins(name)}
+    tables = {} if given.only == "wait-for" else {"fan-in": fan_ins(name)}
     try:
-        if not given.only:
+        if given.only != "fan-in":
             kubectl("create", "namespace", name)
             tables["wait-for"] = [*starts(Namespace(name), given.rounds), waiting_cost(teams)]
     finally:
