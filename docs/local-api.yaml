@@ -200,7 +200,7 @@ paths:
     post:
       summary: Acquire the lease to run a once
       description: |
-        The keeper renews the lease until the run is completed or failed, or until the pod ends. Another client can run
+        The lease lasts until the run is completed or failed, or until the pod ends. Another client can run
         the once after a failure or the end of the pod. A once that is done is refused with status 409.
       operationId: beginOnce
       requestBody:
@@ -276,7 +276,7 @@ paths:
     post:
       summary: Acquire permits of a semaphore, a lease, or a lock
       description: |
-        The keeper renews the lease until it is released or the pod ends. A holder that acquires again keeps its lease.
+        The lease lasts until it is released or the pod ends. A holder that acquires again keeps its lease.
         A client that disconnects during the wait acquires nothing.
       operationId: acquire
       requestBody:
