@@ -79,9 +79,10 @@ def dump_yaml(document: object, *, ascii_only: bool = False) -> str:
     With `ascii_only`, other characters are escaped.
     """
 
-    class Dumper(yaml.SafeDumper):
+    class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
         def represent_text(self, text: str) -> yaml.ScalarNode:
-            return self.represent_scalar(_TEXT, text, style=None if _typed(text) == text else "'")
+            text = text.encode(errors="backslashreplace").decode()  # libyaml refuses the surrogates of a file's name
+            return yaml.ScalarNode(_TEXT, text, style=None if _typed(text) == text else "'")
 
     Dumper.add_representer(str, Dumper.represent_text)
     dumped: str = yaml.dump(

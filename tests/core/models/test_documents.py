@@ -227,3 +227,8 @@ def test_too_many_values_are_refused_before_they_take_memory(start):
 
 def test_an_alias_means_the_last_anchor_of_its_name():
     assert load_yaml("a: &x 1\nb: *x\nc: &x 2\nd: *x", "f") == [({"a": 1, "b": 1, "c": 2, "d": 2}, 1)]
+
+
+@pytest.mark.parametrize("text, read", [("é😀", "é😀"), ("a\x85b", "a\x85b"), ("job\udcff.yaml", "job\\udcff.yaml")])
+def test_text_beyond_ascii_is_written_so_that_it_can_be_read(text, read):
+    assert load_yaml(dump_yaml({"text": text}), "f") == [({"text": read}, 1)]
