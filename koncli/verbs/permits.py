@@ -172,7 +172,11 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
     @click.option("--holder", type=HOLDER, metavar="TEXT", help="Holder of the lease, the same as HOLDER.")
     @click.pass_obj
     def force_release(app: App, name: str, holder_argument: str | None, holder: str | None) -> None:
-        """End the lease of another holder. Konductor stops a pod that holds it by an annotation, but no program."""
+        """End the lease of another holder.
+
+        Konductor then stops a pod that holds it by an annotation, and koncli exec stops its command at the next
+        renewal. Other programs go on.
+        """
         holder_name = holder_argument or holder
         usage = f"see koncli {kind.key} force-release --help"
         if holder_name is None:
