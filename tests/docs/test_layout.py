@@ -13,7 +13,7 @@ from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JobStamp
 from konductor_core.values.process import Owner
-from tests.docs.test_tables import LUA, REDIS, rows, words
+from tests.docs.tables import LUA, REDIS, rows, words
 from tests.support.looking import look
 from tests.support.servers import until
 

@@ -8,23 +8,9 @@ from konductor_core.settings.config import DEFAULT_URL, IN_CLUSTER_URL, SOURCES,
 from konductor_core.settings.redis_url import IGNORED, OPTIONS
 from konductor_core.values.durations import to_text
 from tests.docs.blocks import ROOT
+from tests.docs.tables import LUA, REDIS, rows, words
 
 LIBRARY = (ROOT / "docs/library.md").read_text(encoding="utf-8")
-REDIS = (ROOT / "docs/redis.md").read_text(encoding="utf-8")
-LUA = "\n".join(path.read_text(encoding="utf-8") for path in sorted((ROOT / "lua").rglob("*.lua")))
-
-
-def rows(text: str, heading: str) -> list[list[str]]:
-    """Return the cells of every table row of a section, without headers."""
-    section = text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    found = [re.split(r"(?<!\\) \| ", line.strip("| ")) for line in section.splitlines() if line.startswith("| `")]
-    assert found, f"no table below {heading}"
-    return found
-
-
-def words(cell: str) -> list[str]:
-    """Return what stands in backquotes."""
-    return re.findall(r"`([^`]+)`", cell)
 
 
 def test_each_error_has_a_base_on_the_page_with_its_exit_code() -> None:
