@@ -4,9 +4,6 @@ The controller writes the roster to Redis. `_GroupCount` makes a roster for each
 with the rules of `outcomes.py`. `_merged` joins these rosters: where several Jobs or pods attempt the same work, the
 latest one counts. Does no I/O.
 
-Only the controller withdraws the earlier arrival of a repeated Job. If it crashes between counting the old Job and
-withdrawing that arrival, the barrier can open while the repeat still runs.
-
 A *participant* is a Job, an index of a Job, or a single pod. A *stand-in* takes the place of a pod that was never seen.
 A *pool* is a Job with several completions and no indexes. To *arrive* is to be counted. A *repeat* is a new attempt at
 work that may have arrived before; it withdraws that arrival. An object's *epoch* begins with its creation or reset, and
