@@ -11,10 +11,13 @@ _UNUSED_MODULES = ("click.termui", "redis.auth", "redis.cache", "redis.commands"
 
 
 def defer_imports() -> None:
-    """From now on, let click, redis-py and the standard library defer imports until first use. Needs Python 3.15.
+    """From now on, defer the imports that a holder of a lock never needs. Does nothing before Python 3.15.
+
+    Deferred are the imports of the standard library's modules, and those by which click and redis-py load the standard
+    library, `_UNUSED_MODULES`, or the names that their packages re-export.
 
     A process that holds a lock must not depend on a later import: it may then lack descriptors or memory, or `uvx` may
-    have deleted its files. So the modules of Konductor, click and redis-py still import each other at once.
+    have deleted its files. So all other imports happen at once.
     """
     if sys.version_info >= (3, 15):
         sys.set_lazy_imports_filter(_is_lazy)
@@ -32,7 +35,8 @@ def _is_lazy(importer: str | None, imported: str, _names: tuple[str, ...] | None
         # A package only offers the names of its modules, and `import redis` would load nearly all of them.
         is_package = hasattr(module, "__path__")
         return is_package or _is_standard(imported) or imported.startswith(_UNUSED_MODULES)
-    return imported in getattr(module, "__lazy_modules__", ())  # the filter overrules that list
+    # Python also asks about the imports that a module lists as lazy, and False would make those eager.
+    return imported in getattr(module, "__lazy_modules__", ())
 
 
 def _is_standard(module: str) -> bool:
