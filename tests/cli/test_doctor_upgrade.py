@@ -124,6 +124,11 @@ def test_a_job_is_listed_if_its_command_reports_unnamed_tasks(kind, script, deta
     assert listed(workload(f"{kind}/w", template(script))) == expected
 
 
+def test_a_stateful_set_is_listed_under_each_change_that_affects_it():
+    changes = listed(workload("StatefulSet/w", template(api="true", acquire_mutex="m")))
+    assert changes == {"statefulset/w": {"api-locks": "", "outdated-pods": ""}}
+
+
 def test_a_stateful_set_is_listed_if_its_pods_wait_for_a_lock_or_a_latch():
     changes = listed(
         workload("StatefulSet/standby", template(acquire_lease="leader")),
