@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from tests.support.servers import Server
 
 SIDECAR = str(Path(sys.executable).with_name("konductor-sidecar"))
-UID = "3f1c2f9e-0000-4000-8000-000000000001"
+UID = f"3f1c2f9e-0000-4000-8000-{os.getpid():012}"
+"""Differs between pytest's workers, because a keeper signals all processes of the machine with its pod's UID."""
 
 
 def as_first_process(*arguments: str) -> list[str]:

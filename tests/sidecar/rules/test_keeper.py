@@ -210,7 +210,7 @@ def test_a_lease_without_an_end_is_confirmed_once_in_a_heartbeat(sandbox):
     assert sandbox.losses == [(LOAD, ENDED)]
 
 
-@pytest.mark.parametrize("uid", [UID, ""])
+@pytest.mark.parametrize("uid", [UID, ""], ids=["in a pod", "outside"])
 def test_a_keeper_that_holds_shows_that_it_runs(sandbox, uid):
     pod_leases = keeping(sandbox, uid=uid)
     for seconds, left in ((0, 15), (3.5, 11.5), (0.5, 15)):
