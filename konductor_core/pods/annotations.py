@@ -10,6 +10,7 @@ from typing import Final, Self
 from konductor_core.errors import did_you_mean
 from konductor_core.settings.connection import CA_KEY, MIN_REPLICAS_KEY, SENTINEL_KEYS, URL_KEY
 from konductor_core.values.identity import GROUP, Kind
+from konductor_core.values.termination_messages import LEASE_LOST
 
 __all__ = [
     "ACQUIRER",
@@ -592,10 +593,6 @@ SUPERSEDED: Final = "Superseded"
 
 MAX_HOLD_EXCEEDED: Final = "MaxHoldExceeded"
 """The value of the annotation `STOPPED` for `maxHold`."""
-
-LEASE_LOST: Final = "LeaseLost"
-"""The value of the annotation `STOPPED` for `on-lost`. It also begins the termination message of a sidecar that has
-sent SIGTERM."""
 
 SIDECAR_DROPPED: Final = f"webhook.{PREFIX}sidecar-dropped"
 """Annotation of a pod whose `sidecar: "false"` the webhook has written, and not the pod's author."""

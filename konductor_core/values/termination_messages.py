@@ -5,8 +5,13 @@ pod's status, and is the only record of why the container has failed.
 """
 
 import re
+from typing import Final
 
-__all__ = ["last_error", "object_in"]
+__all__ = ["LEASE_LOST", "last_error", "object_in"]
+
+LEASE_LOST: Final = "LeaseLost"
+"""Begins the termination message of a sidecar that has sent SIGTERM. It is also the value of a pod's annotation
+`stopped` for `on-lost`."""
 
 
 def last_error(termination_message: str) -> str:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.formats import message
+from konductor_core.values.termination_messages import LEASE_LOST
 from konductor_sidecar.processes import UNKNOWN, send
 
 if TYPE_CHECKING:
@@ -26,8 +27,6 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
     if on_lost == "signal":
         signalled = send(pod_uid, signal.SIGTERM) if pod_uid else []
         if signalled:
-            from konductor_core.pods.annotations import LEASE_LOST
-
             _leave_message(f"{LEASE_LOST}: sent TERM to the pod's processes after the loss of {grant.object}")
             message(f"sent TERM to {len(signalled)} of the pod's processes")
         else:

@@ -28,6 +28,7 @@ def imports(lines):
 
 def keeper(pod):
     pod.run("acquire", *ACQUIRE)
+    pod.running.append(Running(forks.start(["sleep", "100"], pod.env, "/")))  # the app, which a loss stops
     running = traced(pod, SIDECAR, "keep", "--on-lost", "signal")
     return running, running.lines.index(running.said("keeping"))
 
