@@ -167,6 +167,22 @@ def test_a_replica_that_comes_later_is_waited_for(pair, monkeypatch):
         assert calls(master, "wait") == before + 3
 
 
+def test_a_replica_that_was_still_copying_is_waited_for_as_soon_as_it_is_online(fresh_server, monkeypatch):
+    monkeypatch.setattr(survey, "MAX_AGE", 3600)
+    monkeypatch.setattr(survey, "MAX_AGE_FOR_ROUTINE", 3600)
+    master = fresh_server(tcp=True, options={"repl-diskless-sync-delay": "600"})
+    fresh_server(options={"replicaof": f"127.0.0.1 {master.port}"})
+    with client(master.url) as k, master.client() as admin:
+        until(lambda: admin.info("replication")["connected_slaves"], "the replica asks for a copy")
+        work(k, "copying")
+        assert calls(master, "wait") == 0
+        admin.config_set("repl-diskless-sync-delay", 0)
+        until(lambda: admin.set("copied", 1) and admin.wait(1, 100), "the replica acknowledges")
+        before = calls(master, "wait")
+        work(k, "online")
+        assert calls(master, "wait") == before + 3
+
+
 def test_a_forbidden_wait_stops_no_work_unless_a_number_is_written(pair):
     master, _ = pair
     with master.client() as admin:

@@ -3,9 +3,11 @@
 
 Most servers do neither, and their calls must not get slower. So a survey follows a write only every few seconds. The
 exception is a grant by a server whose policy evicts: a lease may have been evicted just before it, so each such grant
-is followed by a look at the count of evicted keys.
+is followed by a look at the count of evicted keys. Also, while a replica copies the data, every write is followed by a
+survey: that replica may be ready to take over at any moment.
 """
 
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import ResponseError
@@ -66,9 +68,11 @@ class Survey:
         if not options.allows_eviction:
             warn_of_eviction(connection.target, fields)
         self.eviction = eviction = None if options.allows_eviction else eviction_in(fields)
+        is_copying = False
         if options.replicas != 0:
             self.replica_count = self._count_replicas(connection, key, fields, until)
-        self._pool.surveyed_at = began
+            is_copying = not all(_online_flags(fields))
+        self._pool.surveyed_at = -inf if is_copying else began
         return eviction
 
     def _count_replicas(self, connection: Connection, key: str, info: dict[str, str], until: float) -> int | None:
@@ -77,8 +81,7 @@ class Survey:
             row = slot_row(self._ask(connection, SLOTS.words, until) or [], key)
             return len(row) - 3 if row else None  # the replicas follow the two slots and the master
         if "connected_slaves" in info:
-            # A replica has a field such as "slave0:ip=10.0.0.7,port=6379,state=online,…".
-            return sum("state=online" in value for name, value in info.items() if name.startswith("slave"))
+            return sum(_online_flags(info))
         role = self._ask(connection, ("ROLE",), until)  # of a master: "master", its offset, its replicas
         return len(role[2]) if role and role[0] == "master" else None
 
@@ -91,3 +94,9 @@ class Survey:
             if not is_lasting_refusal(error):
                 raise
             return None
+
+
+def _online_flags(info: dict[str, str]) -> list[bool]:
+    """Return for each replica in the fields of INFO whether it is online, and not still copying the data."""
+    # A replica has a field such as "slave0:ip=10.0.0.7,port=6379,state=online,…".
+    return ["state=online" in value for name, value in info.items() if name.removeprefix("slave").isdigit()]
