@@ -254,9 +254,13 @@ def failed(failure: Failure) -> Outcome:
     run = failure.pod.failure() if failure.pod is not None else None
     if failure.pod is not None and failure.pod.unmet:
         return Outcome(1, f"{text}: pod {failure.pod.label} waited in vain for {failure.pod.awaited}", is_failure=True)
-    if failure.pod is None or run is None:
+    if failure.pod is None:
         return Outcome(1, text, is_failure=True)
-    where = f"pod {failure.pod.label}, container {run.container.name}"
+    stop_mark = failure.pod.stop_mark  # why Konductor has stopped the pod, which the program's exit does not tell
+    pod = f"pod {failure.pod.label} ({stop_mark})" if stop_mark else f"pod {failure.pod.label}"
+    if run is None:
+        return Outcome(1, f"{text}: {pod}" if stop_mark else text, is_failure=True)
+    where = f"{pod}, container {run.container.name}"
     details = (f"the last lines of {where}:", *(f"    {line}" for line in run.tail)) if run.tail else ()
     return Outcome(1, f"{text}: {where}: {run.exit}", details, is_failure=True)
 

@@ -58,3 +58,4 @@ def test_a_run_deletes_the_pod_that_exceeds_max_hold_at_a_key(local):
     hung = job("hung", "exec sleep 300", job={"backoffLimit": 0})
     result = local.run(konductor("Mutex", "m", keyed=True, maxHold="1s"), annotated(hung, acquire_mutex="m/k"))
     assert any("is past the maxHold of mutex/m/k" in line for line in result.lines), result
+    assert "(MaxHoldExceeded), container main: killed by SIGTERM" in result.lines[-1]
