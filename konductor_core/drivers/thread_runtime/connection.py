@@ -1,6 +1,7 @@
 """One connection to Redis for threads. It wraps redis-py's, and adds deadlines and uniform errors."""
 
 import _socket
+import ssl
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
@@ -16,7 +17,6 @@ from konductor_core.values.interruptions import tolerate
 
 if TYPE_CHECKING:
     import socket
-    import ssl
     from collections.abc import Iterable
 
     from konductor_core.drivers.options import Options, Target
@@ -137,6 +137,7 @@ class Connection(Pooled):
             self._redis.send_packed_command(data, check_health=False)
         except IO_ERRORS as error:
             self._ended = True
+            self._clear_tls_errors()
             raise normalized(error, self.target, is_new=self._is_new) from None
         self._is_new = False
 
@@ -151,7 +152,18 @@ class Connection(Pooled):
                 return self._redis.read_response(disconnect_on_error=False, push_request=True)
             return self._redis.read_response(disconnect_on_error=False)
         except IO_ERRORS as error:
+            self._clear_tls_errors()
             raise normalized(error, self.target) from None
+
+    def _clear_tls_errors(self) -> None:
+        """Empty OpenSSL's queue of errors for this thread.
+
+        Python leaves an error such as a broken pipe in that queue, and then raises it for every connection with TLS on
+        which the thread waits (https://github.com/python/cpython/issues/148594). Only a new TLS object empties the
+        queue, and the pool opens its connections in other threads.
+        """
+        if context := getattr(self._socket, "context", None):
+            context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="unused")
 
     @property
     def is_plain(self) -> bool:

@@ -4,6 +4,7 @@ import random
 import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
@@ -60,9 +61,11 @@ def test_a_full_server_is_recognised_also_if_it_has_closed_before_the_first_comm
     assert is_full(caught.value)
 
 
-@pytest.mark.server
-def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path) -> None:
-    authority = Authority(tmp_path)
+@contextmanager
+def connection_with_tls(folder):
+    """Yield an open connection, and the server's socket. The server has sent session tickets, which are not read."""
+    folder.mkdir()
+    authority = Authority(folder)
     pair = authority.issue("server", "localhost")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(pair.certificate, pair.key)
@@ -74,11 +77,31 @@ def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path
         )
         connection = Connection(options_of(settings, settings.redis, of_server(settings)), ("localhost", port))
         connection.open(30)
-        with accepted.result():  # the server has sent session tickets, which are not read yet
-            connection.shut_down()
-            with pytest.raises((RedisError, OSError)):  # an end of file, or a reset
-                connection.read()
-        connection.close()
+        with closing(connection), accepted.result() as server:
+            yield connection, server
+
+
+@pytest.mark.server
+def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path) -> None:
+    with connection_with_tls(tmp_path / "tls") as (connection, _):
+        connection.shut_down()
+        with pytest.raises((RedisError, OSError)):  # an end of file, or a reset
+            connection.read()
+
+
+@pytest.mark.parametrize("use", [Connection.read, lambda connection: connection.send(("PING",))], ids=["read", "send"])
+@pytest.mark.server
+def test_a_broken_connection_with_tls_does_not_break_the_others_of_its_thread(tmp_path, use):
+    with connection_with_tls(tmp_path / "a") as (broken, _), connection_with_tls(tmp_path / "b") as (healthy, server):
+        server.sendall(b"+OK\r\n")
+        assert healthy.read() == "OK"  # and the tickets: reading those would empty OpenSSL's queue of errors
+        socket.socket.shutdown(broken._socket, socket.SHUT_RDWR)
+        with pytest.raises(RedisError):
+            use(broken)
+        with pytest.raises(RedisError, match="timed out"):
+            healthy.read(0.001)
+        server.sendall(b"+PONG\r\n")
+        assert healthy.read() == "PONG"
 
 
 @pytest.mark.parametrize("data", [b":many\r\n", b"$long\r\n", b"*1\r\n$-\r\n", b"-MOVED away\r\n"])
