@@ -90,6 +90,7 @@ def _pack(source: Path, archive: Path) -> Path:
 def _export(target: Path, *paths: str) -> None:
     """Write the files that git knows, as they are now, and no others."""
     target.mkdir(exist_ok=True)
+    _run("git", "update-index", "-q", "--refresh")  # or the next command fails if only the time of a file has changed
     changed = _run("git", "stash", "create").decode().strip()  # a commit of the changes; it moves nothing
     with tempfile.TemporaryFile() as file:
         file.write(_run("git", "archive", changed or "HEAD", *paths))
