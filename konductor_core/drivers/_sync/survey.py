@@ -3,8 +3,8 @@
 
 Most servers do neither, and their calls must not get slower. So a survey follows a write only every few seconds. The
 exception is a grant by a server whose policy evicts: a lease may have been evicted just before it, so each such grant
-is followed by a look at the count of evicted keys. Also, while a replica copies the data, every write is followed by a
-survey: that replica may be ready to take over at any moment.
+is followed by a look at the count of evicted keys. Nor is there a pause between surveys while INFO shows a replica that
+copies the data, because it may be ready to take over at any moment. ROLE does not show such a replica.
 """
 
 from math import inf

@@ -159,8 +159,8 @@ class Connection(Pooled):
         """Empty OpenSSL's queue of errors for this thread.
 
         Python leaves an error such as a broken pipe in that queue, and then raises it for every connection with TLS on
-        which the thread waits (https://github.com/python/cpython/issues/148594). Only a new TLS object empties the
-        queue, and the pool opens its connections in other threads.
+        which the thread waits (https://github.com/python/cpython/issues/148594). Creating a TLS object empties the
+        queue. A new connection would not help, because the pool opens it in another thread.
         """
         if context := getattr(self._socket, "context", None):
             context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="unused")
