@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
     from konductor_core.values.identity import Kind
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 __all__ = [
     "AlreadyDone",

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -157,7 +157,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -181,7 +181,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -217,7 +217,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -241,7 +241,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-controller-secrets
   validationActions: [Deny]
@@ -254,7 +254,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-controller-network
   validationActions: [Deny]
@@ -267,7 +267,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-controller-pods
   validationActions: [Deny]
@@ -280,7 +280,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-tombstones
   validationActions: [Deny]
@@ -293,7 +293,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-webhook
   validationActions: [Deny]
@@ -306,7 +306,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-webhook-secrets
   validationActions: [Deny]

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 automountServiceAccountToken: false
 ---
 # What the controller may do is what its code does: a test compares the two.
@@ -20,7 +20,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 rules:
   - apiGroups: [konductor.io]
     resources: [barriers, gates, leases, mutexes, onces, rwmutexes, semaphores, waitgroups]
@@ -82,7 +82,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -103,7 +103,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -133,7 +133,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

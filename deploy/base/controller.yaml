@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -33,7 +33,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   replicas: 2
   selector:
@@ -88,7 +88,7 @@ spec:
       initContainers:
         # Creates the password and the certificate of Redis if there are none; Redis' pod waits for them too.
         - name: password
-          image: ghcr.io/konductor/konductor:0.9.0
+          image: ghcr.io/konductor/konductor:0.10.0
           imagePullPolicy: IfNotPresent
           command: [konductor-password, konductor-redis, --certificate]
           env:
@@ -106,7 +106,7 @@ spec:
               drop: [ALL]
       containers:
         - name: controller
-          image: ghcr.io/konductor/konductor:0.9.0
+          image: ghcr.io/konductor/konductor:0.10.0
           imagePullPolicy: IfNotPresent
           command: [konductor-controller]
           env:

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   maxUnavailable: 1
   selector:

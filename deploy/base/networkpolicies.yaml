@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: network
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   podSelector:
     matchLabels:
@@ -26,7 +26,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: network
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   podSelector:
     matchLabels:
@@ -69,7 +69,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: network
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   podSelector:
     matchLabels:
@@ -107,7 +107,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: network
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   podSelector:
     matchLabels:

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -56,7 +56,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   policyName: konductor-guarded-pods
   validationActions: [Deny]

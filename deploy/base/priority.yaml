@@ -7,6 +7,6 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: priority
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 description: What coordinates other pods goes before them.
 value: 1000000

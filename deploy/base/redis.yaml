@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: redis
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 data:
   redis.conf: |
     # The controller closes this port, unless pods still run that were started before Redis had TLS.
@@ -167,7 +167,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: redis
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 ---
 apiVersion: v1
 kind: Service
@@ -178,7 +178,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: redis
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   selector:
     app.kubernetes.io/name: konductor
@@ -200,7 +200,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: redis
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 spec:
   replicas: 1
   serviceName: konductor-redis

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: users
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -25,7 +25,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: users
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [konductor.io]
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: users
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -58,7 +58,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: users
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.9.0"
+    app.kubernetes.io/version: "0.10.0"
 rules:
   - apiGroups: [""]
     resources: [pods]

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: '0.9.0'
+    app.kubernetes.io/version: '0.10.0'
 webhooks:
 - name: pods.webhook.konductor.io
   admissionReviewVersions:
@@ -118,7 +118,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: '0.9.0'
+    app.kubernetes.io/version: '0.10.0'
 webhooks:
 - name: templates.webhook.konductor.io
   admissionReviewVersions:

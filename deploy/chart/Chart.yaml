@@ -3,8 +3,8 @@ name: konductor
 description: Order Kubernetes Jobs and limit their concurrency with pod annotations
 type: application
 # `make generate` writes both from pyproject.toml.
-version: 0.9.0
-appVersion: 0.9.0
+version: 0.10.0
+appVersion: 0.10.0
 kubeVersion: ">=1.30.0-0"
 keywords: [coordination, barrier, semaphore, lock, batch, redis, valkey]
 # For Artifact Hub. `make generate` writes the list of kinds.

@@ -22,7 +22,7 @@ spec:
     spec:
       initContainers:
       - name: migrate
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command: [koncli, once, run, schema, --, sh, -c, 'sleep 20; echo migrated']
       containers:
       - name: web

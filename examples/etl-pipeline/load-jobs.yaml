@@ -17,7 +17,7 @@ spec:
     spec:
       initContainers:
       - name: wait-transform
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - barrier
@@ -25,7 +25,7 @@ spec:
         - transform-complete
         - --timeout=1h
       - name: acquire-load-permit
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - semaphore
@@ -81,7 +81,7 @@ spec:
     spec:
       initContainers:
       - name: wait-transform
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - barrier
@@ -89,7 +89,7 @@ spec:
         - transform-complete
         - --timeout=1h
       - name: acquire-load-permit
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - semaphore

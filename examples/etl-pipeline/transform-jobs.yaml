@@ -17,7 +17,7 @@ spec:
     spec:
       initContainers:
       - name: wait-extract
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - barrier
@@ -72,7 +72,7 @@ spec:
     spec:
       initContainers:
       - name: wait-extract
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - barrier
@@ -128,7 +128,7 @@ spec:
     spec:
       initContainers:
       - name: wait-extract
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - koncli
         - barrier

@@ -19,5 +19,5 @@ spec:
     spec:
       containers:
       - name: scheduler
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command: [koncli, exec, --lease, scheduler, --, sh, -c, 'echo leading; sleep 86400']

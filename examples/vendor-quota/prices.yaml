@@ -13,7 +13,7 @@ spec:
       restartPolicy: Never
       containers:
       - name: prices
-        image: ghcr.io/konductor/koncli:0.9.0
+        image: ghcr.io/konductor/koncli:0.10.0
         command:
         - sh
         - -ec
