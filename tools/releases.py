@@ -8,7 +8,6 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 
 # The releases without a tag, each with what its stored format has added. Stored data has no version number: a format is
 # recognized by its fields, and one object may have parts of several. FIRST wrote format 1, and so on.
-# Format 12 adds `o:bound`, and the session and the ancestors of a script.
 FIRST: Final = "1be131b"
 SECOND: Final = "76ed8dc"  # keys and windows
 THIRD: Final = "83b5bbe"  # participants and guests
@@ -20,11 +19,13 @@ EIGHTH: Final = "dbce9f9"  # 0.6.0: outcomes and proofs
 NINTH: Final = "3cdd092"  # 0.7.0: the mark of a lease that was renewed by its holder's name
 TENTH: Final = "f7c94cb0"  # 0.8.0: more facts about each pod, for `koncli explain` and the web UI
 ELEVENTH: Final = "46ebdbc0"  # 0.9.0: the Job or pod of each arrival, lasting keys, and the process of a lease
+TWELFTH: Final = "3f1c1dca"  # 0.10.0: `o:bound`, and the session and the ancestors of a script
 
 
 def releases() -> list[str]:
     """Return the commit or the tag of every release, the oldest first."""
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH, *_tags()]
+    untagged = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH, TWELFTH]
+    return [*untagged, *_tags()]
 
 
 def previous() -> str:

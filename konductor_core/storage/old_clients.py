@@ -26,6 +26,7 @@ UNSUPPORTED: Final = {
     "konductor_44542f3439": "0.6.0",
     "konductor_efacd39587": "0.7.0",
     "konductor_9f2a01e5f8": "0.8.0",
+    "konductor_73a100e417": "0.9.0",
 }
 """The release of each library that is older than the previous release, by the library's name."""
 

@@ -80,14 +80,12 @@ def test_a_bound_key_outlasts_the_calls_of_the_previous_release_between_deletion
     assert k.mutex("x", key="a").lock(timeout=0)
 
 
-@pytest.mark.parametrize("age_ms, key_count", [(23 * HOUR, 1), (25 * HOUR, 0)])
-def test_a_successor_of_the_previous_release_keeps_a_bound_key_for_the_day(old, k, server, age_ms, key_count):
+def test_a_successor_of_the_previous_release_keeps_a_bound_key(old, k, server):
     bind_key(k)
     k.mutex("x").delete("cr/1")
     assert old("k.mutex('x').define(keyed=True, owner='cr/2').action") == "created"
-    with server.client() as client:
-        AgeingClock(client).advance(age_ms)
-    assert [key.phase for key in k.mutex("x").keys().statuses] == key_count * ["Locked"]
+    let_a_year_pass(server)
+    assert [key.phase for key in k.mutex("x").keys().statuses] == ["Locked"]
 
 
 def test_a_successor_takes_over_a_bound_key_that_the_previous_release_has_deleted(old, k):

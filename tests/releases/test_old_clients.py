@@ -18,10 +18,10 @@ from tests.controller.emulation.api import NAMESPACES
 from tests.controller.stage import Stage, eventually
 from tests.releases.conftest import git
 from tests.releases.programs import koncli
-from tools.releases import SECOND, TENTH, previous, since
+from tools.releases import ELEVENTH, SECOND, previous, since
 
 pytestmark = pytest.mark.extended
-unsupported = pytest.mark.parametrize("release", [TENTH], indirect=True)
+unsupported = pytest.mark.parametrize("release", [ELEVENTH], indirect=True)
 
 
 def functions_of(past):
@@ -68,7 +68,7 @@ def test_doctor_tells_a_namespace_of_an_old_client(past, fresh_server, tmp_path)
     call(server, past, tmp_path)
     finding = clients(server.url.replace("unix://", "unix://etl:pw@"), tmp_path)
     assert finding["verdict"] == "warn"
-    assert "unsupported release 0.8.0 last called Redis at" in finding["message"]
+    assert "unsupported release 0.9.0 last called Redis at" in finding["message"]
     assert "upgrade koncli" in finding["remedy"]
 
 
@@ -131,4 +131,4 @@ async def test_the_controller_reports_a_call_once_but_no_restart_and_keeps_the_f
             await after_checks()
         await eventually(reports, "it is reported")
         (event,) = reports()
-        assert (event["type"], "unsupported release 0.8.0" in event["message"]) == ("Warning", True)
+        assert (event["type"], "unsupported release 0.9.0" in event["message"]) == ("Warning", True)
