@@ -73,6 +73,8 @@
 --@include lib/permit_lifecycle
 --@include lib/shortcuts
 --@include lib/scripts
+--@include lib/early_releases
+--@include lib/own_shares
 --@include permit_release
 --@include permit_renew
 --@include lib/binding

@@ -1,10 +1,13 @@
 -- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
 -- With the scope `client`, all acquires of that member's client leave. The history gets the result of the work.
 -- With the scope `retry`, the call is `refused` if it could undo another caller's acquire or renewal.
+-- A call without a member may have a `caller`, which is its pod or host as a member. It then ends only the shares that
+-- lib/own_shares chooses, or is `refused`.
 -- KEY: object
--- ARGV: request holder token event detail member? scope? result? exit_code? scripts?
+-- ARGV: request holder token event detail member? scope? result? exit_code? caller? scripts?
 -- REPLY: code next_change_ms client?
 -- REPLY: if the member's client has left and the lease stays, `client` is one that keeps it, or `adopted`
+-- REPLY: `left` if the shares of a `caller` have ended, and the lease stays
 -- REPLY: with `held`, nothing is released, and `client` has the scripts that `scripts` must name: see lib/scripts
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
 --
@@ -14,12 +17,14 @@
 -- *confirmed* the grant with another call, and its `request` is the id of the request that it was granted to.
 -- `remember` stores a value for a minute, and `recall` reads it.
 
+--@import early_releases: early_releases
 --@import finish: finish
 --@import journal: announce, record
 --@import keys: USES
---@import member_lists: client_of
+--@import member_lists: client_of, uid_of
 --@import membership: membership
 --@import names: is_parked, request_key, wake_key
+--@import own_shares: own_shares
 --@import permits: conclude, object_for, return_lease
 --@import requests: forget_waiter
 --@import retries: recall, recall_reply, remember
@@ -143,26 +148,75 @@ local function may_be_relied_on(object, holder, token, member)
   return is_joined_or_restored or not lease.only_member
 end
 
+-- Ends the shares of a lease that are those of a `caller`, or else the whole lease. `named_scripts` is the argument
+-- `scripts`. Returns the code of the reply, and with HELD the scripts that keep the lease.
+local function release_for_caller(lease, request_id, scope, caller, named_scripts)
+  local object, holder, uid = lease.object, lease.holder, uid_of(caller)
+  local keepers = scripts.keepers_of(object, holder, named_scripts)
+  if keepers then
+    return HELD, keepers
+  end
+  local shares, may_end_all = own_shares.choose(lease, uid, scope, named_scripts ~= nil)
+  if #shares == 0 and (not may_end_all or (scope == 'retry' and may_be_relied_on(object, holder, lease.token))) then
+    return REFUSED
+  end
+  if own_shares.include_pod(lease, uid, shares) then
+    early_releases.note(object, holder, uid, lease.token)
+  end
+  for i = 1, math.max(#shares, 1) do -- without a share, `free` ends the whole lease
+    free(object, request_id, holder, lease.token, shares[i])
+  end
+  if call('ZSCORE', object.leases, holder) then
+    remember(object, request_id, LEFT)
+    return LEFT
+  end
+  return RELEASED
+end
+
+-- Like `note_release`, for a `caller`. No lease shows which shares the caller means, so a restore is to leave out only
+-- those that are surely its own.
+local function note_release_of_caller(object, holder, scope, caller, is_by_script)
+  local uid = uid_of(caller)
+  if uid ~= '' and not is_by_script and not object.epoch then
+    early_releases.note(object, holder, uid, text(NOW_US))
+  end
+  local means_all = (scope == '' and not is_by_script) or (uid == '' and scope ~= 'share')
+  if means_all then
+    note_release(object, holder)
+  else
+    membership.note_left(object, holder, scripts.all_of(uid))
+  end
+end
+
 -- Releases once for each request id, and returns the code of the reply. The second result is true if this call has
 -- ended the lease. The third has the scripts that keep it.
 local function release(object, request_id, holder, token, member, scope)
   local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
+  end
+  local caller, named_scripts = ARGV[10], ARGV[11]
+  local lease = caller and call('ZSCORE', object.leases, holder) and membership.read(object, holder)
+  if lease and (token == '' or token == lease.token) then
+    local code, keepers = release_for_caller(lease, request_id, scope, caller, named_scripts)
+    return code, false, keepers
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return REFUSED
-  end
-  local keepers = scripts.keepers_of(object, holder, ARGV[10])
-  if keepers then
-    return HELD, false, keepers
   end
   local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
   if is_freed then
     return RELEASED, has_ended
   end
+  if member and early_releases.covers(object, holder, uid_of(member), token) then
+    return RELEASED -- the caller is the sidecar, which has not noticed yet that its pod has released
+  end
   local code = why_not_freed(object, holder)
   remember(object, request_id, code)
-  note_release(object, holder, member, scope)
+  if caller then
+    note_release_of_caller(object, holder, scope, caller, named_scripts ~= nil)
+  else
+    note_release(object, holder, member, scope)
+  end
   return code
 end
 

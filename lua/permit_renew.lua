@@ -7,6 +7,7 @@
 -- ARGV: holder token ttl member? ends_with_pod? by_name?
 -- REPLY: code next_change_ms token expires_in_ms permits slots?
 -- REPLY: `refused` has the `maxHold` in place of expires_in_ms
+-- REPLY: `released` in place of `lost` if a lease that `ends_with_pod` was released by that pod
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 --
 -- The *members* of a lease are the pods, or the acquires of clients, that share it under one holder name. A member's
@@ -14,6 +15,7 @@
 -- `membership.read` returns a lease as a table. It is `claimed` while the waiter that it was granted to has not
 -- confirmed it, and has an `only_member` if its hash alone names its one member.
 
+--@import early_releases: early_releases
 --@import finish: finish
 --@import grace: keep_spare
 --@import hold_pods: hold_pods
@@ -22,10 +24,11 @@
 --@import keys: USES
 --@import leases: moment_after, set_expiry
 --@import max_hold: max_hold
---@import member_lists: client_of
+--@import member_lists: client_of, uid_of
 --@import membership: membership
 --@import permits: STARTED, conclude, lifecycle, object_for
 --@import requests: confirm
+--@import scripts: scripts
 
 -- Renews a lease that has only one member until `ends`, and confirms it if it is a grant to a waiter.
 local function renew_alone(lease, ttl, ends)
@@ -45,10 +48,16 @@ end
 
 -- True if a member may renew a lease that has other members, which adds it if it is not among them.
 local function may_join(lease, member)
-  -- A hold is a lease that outlasts its pods. A pod that another has replaced there must not come back.
-  if lease.is_hold and not membership.has_client(lease, member) then
-    local uid = string.match(member, '^%S*')
-    if hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
+  if not membership.has_client(lease, member) then
+    local uid = uid_of(member)
+    -- The renewer of a script, and the sidecar of a pod, learn only from this call that the other has released.
+    local has_released = scripts.is_script(member) or membership.left_at(lease.object, lease.holder, member) > 0
+      or early_releases.covers(lease.object, lease.holder, uid, lease.token)
+    if has_released then
+      return false
+    end
+    -- A hold is a lease that outlasts its pods. A pod that another has replaced there must not come back.
+    if lease.is_hold and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
       return false
     end
   end
@@ -134,6 +143,16 @@ local function leaves_queue_alone(object, ends)
     and not object.has_new_spec and not object.features.maxhold
 end
 
+-- Completes the reply to the sidecar of a pod, which renews a lease of the pod's annotations.
+local function answer_sidecar(reply, object, holder, token, member)
+  local uid = uid_of(member)
+  if reply[1] == RENEWED then
+    early_releases.forget(object, holder, uid)
+  elseif early_releases.covers(object, holder, uid, token) then
+    reply[1] = RELEASED
+  end
+end
+
 operation('permit_renew', FREES, function()
   local holder, token, _, member, pod_flag, by_name = unpack(ARGV, 1, 6)
   local ttl = whole(3, 'ttl', -1)
@@ -146,6 +165,9 @@ operation('permit_renew', FREES, function()
     return {RENEWED, -1, token_or_zero, STARTED, 1}
   end
   local reply, confirmed_until = renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  if ends_with_pod then
+    answer_sidecar(reply, object, holder, token, member)
+  end
   if confirmed_until and leaves_queue_alone(object, confirmed_until) then
     conclude(object) -- only saves it
     announce(object)

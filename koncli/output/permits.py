@@ -70,10 +70,11 @@ def release_shown(
     """
     texts = {
         "released": f"{word} {ref.id}, held by {holder}",
+        "left": f"{word} {ref.id} for this caller; it stays held by {holder} for others that share it",
         "counted": f"{ref.id} limits starts: {holder} holds nothing, and its starts stay counted",
         "expired": f"the lease of {holder} on {ref.id} had already expired",
         "not-held": f"{holder} does not hold {ref.id}",
-        "kept": f"{ref.id} stays held by {holder}: another script has acquired it, and may still work",
+        "kept": f"{ref.id} stays held by {holder}: others have acquired it under that name, and may still work",
     }
     if outcome == "expired" and not ignore_not_held:
         raise LeaseLost(texts[outcome], hint="others may have held it meanwhile: choose a longer --ttl, or renew")

@@ -17,6 +17,7 @@ from konductor_core.errors import Denied, LeaseLost, NotFound, NotHolder, Unavai
 from konductor_core.settings.callers import has_ended, lineage, this
 from konductor_core.settings.exec_holders import ExecHolders
 from konductor_core.settings.scripts import Script, scripts_of
+from konductor_core.values import process
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
 
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from koncli.app import App
     from koncli.output.progress import Step, Waiting
     from konductor_core.client import Konductor
+    from konductor_core.flows.acquisition.permits import Releaser
     from konductor_core.handles._sync.permits import AcquireOptions
     from konductor_core.models import Holder
     from konductor_core.values.identity import ObjectRef
@@ -96,18 +98,30 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
         raise
 
 
+def releaser_of(app: App, holder: str | None, token: int | None) -> Releaser:
+    """Return who ends a lease. Without `--holder` and `--token`, a command ends only the shares that are its own."""
+    from konductor_core.flows.acquisition.permits import Releaser
+
+    pod = process.owner(app.env)
+    if holder is not None or token is not None:
+        return Releaser(pod)
+    script = Script.calling(app.env) if app.settings.holder_is_default else None
+    is_within_exec = bool(app.env.get("KONDUCTOR_WITHIN"))
+    return Releaser(pod, "share" if is_within_exec else "own", script)
+
+
 def ending_client(app: App, ref: ObjectRef, holder: str | None, token: int | None) -> Konductor:
-    """Return the client that ends a lease. Without a named holder or a token, it spares other scripts that work."""
+    """Return the client that ends a Once's run. Without a holder or a token, it spares other scripts that work."""
     client = app.client(ref.namespace)
-    is_named = holder is not None or token is not None or not app.settings.holder_is_default
-    return client if is_named else client.as_pod(sharing=Script.calling(app.env))
+    script = releaser_of(app, holder, token).script
+    return client.as_pod(sharing=script) if script else client
 
 
 def _choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder]) -> str:
     """Return the holder of the one of an object's `leases` for which this process acts, else the default holder."""
     holders = [lease.holder for lease in leases]
     # A shell that has replaced itself by koncli, as `sh -c 'koncli …; koncli …'` does, is now this very process.
-    own = [name for process in (this(), _process_of(app.holder)) for name in holders if _process_of(name) == process]
+    own = [name for caller in (this(), _process_of(app.holder)) for name in holders if _process_of(name) == caller]
     # A script within koncli exec may have acquired the object with --holder "$KONDUCTOR_HOLDER".
     own += [name for name in ExecHolders.read(app.env).names if name in holders]
     if own:

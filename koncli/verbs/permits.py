@@ -32,7 +32,7 @@ from koncli.owners.ownership import Ownership
 from koncli.owners.ownership import renew as renew_lease
 from koncli.owners.renewers import notify_release
 from koncli.verbs.defining import define
-from koncli.verbs.holders import acting, asking, ending_client
+from koncli.verbs.holders import acting, asking, releaser_of
 from koncli.verbs.stopped_holders import announce_stops
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.guests import holder_in, split_guest
@@ -144,16 +144,18 @@ def release(
 ) -> Shown:
     """Release a lease, and return the report, which has `word` for a success.
 
-    With `ignore_not_held`, it is no error if the object does not exist, or if another script keeps the lease.
+    With `ignore_not_held`, it is no error if the object does not exist, or if others keep the lease.
     """
-    from konductor_core.flows.protocol.script_calls import KeptByScript
+    from konductor_core.flows.acquisition import permits
+    from konductor_core.flows.protocol.objects import keys_of
+    from konductor_core.flows.protocol.script_calls import KeptByOthers
 
     outcome = ""
     with acting(app, ref, holder) as holder_name:
         try:
-            handle = app.permits(ref, ending_client(app, ref, holder, token))
-            outcome = str(handle.release(holder=holder_name, token=token))
-        except (NotFound, KeptByScript) as error:
+            flow = permits.release(keys_of(ref), holder_name, token, by=releaser_of(app, holder, token))
+            outcome = str(app.client(ref.namespace).driver.run(flow))
+        except (NotFound, KeptByOthers) as error:
             outcome = "not-held" if isinstance(error, NotFound) else "kept"
             if not ignore_not_held:
                 raise

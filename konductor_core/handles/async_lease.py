@@ -210,8 +210,8 @@ class AsyncLease(LeaseBase):
                 if self._has_lapsed:
                     self._has_lapsed = False
                     self._lost.clear()
-            except LeaseLost:
-                self._lose(leases.ENDED)
+            except LeaseLost as error:
+                self._lose(leases.end_reason(error))
                 raise
             finally:
                 self._start_renewal()

@@ -33,7 +33,7 @@ from konductor_core.values.names import check_count, check_holder, check_priorit
 from konductor_core.values.participants import COPY, Participant
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.permits import AcquireRequest
+    from konductor_core.flows.acquisition.permits import AcquireRequest, Releaser
     from konductor_core.settings.config import Settings
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.durations import Duration
@@ -106,6 +106,15 @@ class Caller(NamedTuple):
     def script(self) -> Script | None:
         """The script for which koncli acts under a default holder."""
         return self.sharing if isinstance(self.sharing, Script) else None
+
+    def releaser(self, *, is_named: bool) -> Releaser | None:
+        """Return who releases by a holder's name, if Redis needs that: in a pod, unless the release is for a `member`.
+
+        `is_named` is True if the release means the whole lease, and not just the shares of this pod.
+        """
+        if not self.owner.uid or self.member:
+            return None
+        return flows.permits.Releaser(self.owner, "" if is_named else "own")
 
     @property
     def _has_only_host_name(self) -> bool:

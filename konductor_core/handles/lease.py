@@ -182,8 +182,8 @@ class Lease(LeaseBase):
                     if self._renewal is not None:
                         self._renewal.pause()  # if its call arrived later, it would restore the old TTL
                     self._driver.run(leases.prolong(self._state, ttl_ms))
-                except LeaseLost:
-                    self._lose(leases.ENDED)
+                except LeaseLost as error:
+                    self._lose(leases.end_reason(error))
                     raise
                 if self._has_lapsed:
                     self._has_lapsed = False

@@ -1,5 +1,5 @@
-#!lua name=konductor_33d4e0a344
-local LIBRARY = 'konductor_33d4e0a344'
+#!lua name=konductor_1960441cdd
+local LIBRARY = 'konductor_1960441cdd'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1782,6 +1782,12 @@ local function client_of(member)
   end
   return before_id .. after_id
 end
+local function uid_of(member)
+  return string.match(member, '^%S*')
+end
+local function is_pod_or_host(member)
+  return string.match(member, '^%S* %S*  ') ~= nil
+end
 local function read_whole(key)
   local count = call('HLEN', key)
   if count > MEMBERS_LIMIT + OTHER_FIELDS then
@@ -1820,6 +1826,8 @@ lib[74] = is_pod
 lib[75] = member_name
 lib[76] = read_members
 lib[77] = read_whole
+lib[78] = is_pod_or_host
+lib[79] = uid_of
 end
 do
 local read_whole = lib[77]
@@ -1887,15 +1895,15 @@ local function prolong_for_grace(object, holder, expiry)
   object.changed = true
   return true
 end
-lib[78] = LONGEST_OUTAGE
-lib[79] = keep_spare
-lib[80] = prolong_for_grace
-lib[81] = prolong_spare
-lib[82] = read_pulse
-lib[83] = write_pulse
+lib[80] = LONGEST_OUTAGE
+lib[81] = keep_spare
+lib[82] = prolong_for_grace
+lib[83] = prolong_spare
+lib[84] = read_pulse
+lib[85] = write_pulse
 end
 do
-local read_pulse, write_pulse = lib[82], lib[83]
+local read_pulse, write_pulse = lib[84], lib[85]
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
   local grace_until, moving_until = read_pulse()
@@ -1965,11 +1973,11 @@ function pauses.both(object)
   local inherited_text = inherited and inherited.stored or ''
   return own_text, inherited_text
 end
-lib[84] = pauses
+lib[86] = pauses
 end
 do
 local record = lib[35]
-local pauses = lib[84]
+local pauses = lib[86]
 local slot_pauses = {}
 function slot_pauses.load(object, most_lines)
   local state = object.slots
@@ -2056,12 +2064,12 @@ function slot_pauses.save(object)
   end
   return usable
 end
-lib[85] = slot_pauses
+lib[87] = slot_pauses
 end
 do
 local set = lib[37]
 local hold_key, lease_key = lib[9], lib[14]
-local slot_pauses = lib[85]
+local slot_pauses = lib[87]
 local SLOTS_LIMIT = 256
 local slots = {}
 local function names_in(list)
@@ -2174,14 +2182,14 @@ function slots.save(object)
     set(object, 'idle', state.order)
   end
 end
-lib[86] = slots
+lib[88] = slots
 end
 do
 local set = lib[37]
 local keys = lib[51]
-local pauses = lib[84]
+local pauses = lib[86]
 local plain = lib[65]
-local slots = lib[86]
+local slots = lib[88]
 local limits = {}
 local function override_of(overrides, key)
   local _, equals_sign = string.find(overrides or '', ' ' .. key .. '=', 1, true)
@@ -2281,7 +2289,7 @@ function limits.save(object)
     narrow(object)
   end
 end
-lib[87] = limits
+lib[89] = limits
 end
 do
 local set = lib[37]
@@ -2353,20 +2361,20 @@ local function conclude_key(object, holders)
   local deletable_at = not object.done and ends
   key_lists.note_use(object, users, deletable_at)
 end
-lib[88] = conclude_key
+lib[90] = conclude_key
 end
 do
-local prolong_for_grace = lib[80]
+local prolong_for_grace = lib[82]
 local check_types, record, save, set = lib[31], lib[35], lib[36], lib[37]
-local conclude_key = lib[88]
+local conclude_key = lib[90]
 local MENTIONS, keys = lib[49], lib[51]
 local lasting_keys = lib[47]
-local limits = lib[87]
+local limits = lib[89]
 local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[3], lib[11], lib[14], lib[15], lib[21]
 local plain = lib[65]
 local forget, remember = lib[39], lib[45]
 local shares = lib[69]
-local slots = lib[86]
+local slots = lib[88]
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000 -- ms for which `review` may be skipped
 local OBJECTS_LIMIT = 100
@@ -2608,33 +2616,33 @@ end
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
-lib[89] = STARTED
-lib[90] = check_count
-lib[91] = conclude
-lib[92] = drop_lease
-lib[93] = end_lease
-lib[94] = entry_of
-lib[95] = expect_end
-lib[96] = fits
-lib[97] = head_of
-lib[98] = in_use
-lib[99] = is_too_large
-lib[100] = lifecycle
-lib[101] = next_expiry
-lib[102] = object_for
-lib[103] = object_named
-lib[104] = object_of_key
-lib[105] = return_lease
-lib[106] = terms_of
+lib[91] = STARTED
+lib[92] = check_count
+lib[93] = conclude
+lib[94] = drop_lease
+lib[95] = end_lease
+lib[96] = entry_of
+lib[97] = expect_end
+lib[98] = fits
+lib[99] = head_of
+lib[100] = in_use
+lib[101] = is_too_large
+lib[102] = lifecycle
+lib[103] = next_expiry
+lib[104] = object_for
+lib[105] = object_named
+lib[106] = object_of_key
+lib[107] = return_lease
+lib[108] = terms_of
 end
 do
 local pod_fields = lib[67]
 local record, set = lib[35], lib[37]
 local is_pod = lib[74]
 local guest_of, lease_key = lib[7], lib[14]
-local entry_of, expect_end = lib[94], lib[95]
+local entry_of, expect_end = lib[96], lib[97]
 local shares = lib[69]
-local slots = lib[86]
+local slots = lib[88]
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -2785,20 +2793,20 @@ local function grant(object, request, permits, moment, is_unconfirmed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, is_unconfirmed)
 end
-lib[107] = add_lease
-lib[108] = describe_lease
-lib[109] = grant
-lib[110] = keep_endless
-lib[111] = moment_after
-lib[112] = moment_for
-lib[113] = set_expiry
-lib[114] = set_permits
-lib[115] = ttl_after_deletion
-lib[116] = ttl_for
+lib[109] = add_lease
+lib[110] = describe_lease
+lib[111] = grant
+lib[112] = keep_endless
+lib[113] = moment_after
+lib[114] = moment_for
+lib[115] = set_expiry
+lib[116] = set_permits
+lib[117] = ttl_after_deletion
+lib[118] = ttl_for
 end
 do
-local LONGEST_OUTAGE = lib[78]
-local keep_endless = lib[110]
+local LONGEST_OUTAGE = lib[80]
+local keep_endless = lib[112]
 local client_of = lib[72]
 local acquire_keys = lib[3]
 local AFTER_ALL_TEXT = '\127' -- sorts after every printable ASCII character
@@ -2876,16 +2884,16 @@ function acquires.keep(lease)
     end
   end
 end
-lib[117] = acquires
+lib[119] = acquires
 end
 do
-local acquires = lib[117]
-local keep_spare, prolong_spare, read_pulse = lib[79], lib[81], lib[82]
-local moment_after, set_expiry = lib[111], lib[113]
-local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[70], lib[71], lib[72],
-  lib[73], lib[75], lib[76]
+local acquires = lib[119]
+local keep_spare, prolong_spare, read_pulse = lib[81], lib[83], lib[84]
+local moment_after, set_expiry = lib[113], lib[115]
+local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, uid_of = lib[70], lib[71],
+  lib[72], lib[73], lib[75], lib[76], lib[79]
 local lease_key, spare_key = lib[14], lib[21]
-local return_lease = lib[105]
+local return_lease = lib[107]
 local recall, remember = lib[42], lib[45]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
@@ -3182,9 +3190,6 @@ local function candidates_of_pod(lease, uid)
   end
   return read_members(lease.key)
 end
-local function uid_of(client)
-  return string.match(client, '^%S*')
-end
 function membership.leave_pod(lease, uid)
   list_acquires(lease)
   local has_left, is_removed = false, {}
@@ -3269,11 +3274,11 @@ function membership.list(lease)
   end
   return texts
 end
-lib[118] = membership
+lib[120] = membership
 end
 do
 local MEMBERS_LIMIT = lib[71]
-local membership = lib[118]
+local membership = lib[120]
 local STEPS_LISTED = 100
 local LEFT_PODS_LISTED = 20
 local LINES_PER_ITERATION = 20
@@ -3408,16 +3413,16 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = line
   end
 end
-lib[119] = hold_pods
+lib[121] = hold_pods
 end
 do
-local hold_pods = lib[119]
+local hold_pods = lib[121]
 local HISTORY_LENGTH = lib[27]
-local membership = lib[118]
+local membership = lib[120]
 local hold_key, holds_key, meta_of, split_id = lib[9], lib[10], lib[15], lib[23]
-local lifecycle, object_named = lib[100], lib[103]
+local lifecycle, object_named = lib[102], lib[105]
 local FIELDS, records = lib[1], lib[2]
-local slots = lib[86]
+local slots = lib[88]
 local WEEK = 604800000
 local MOST_RECORDS = 1000 -- of an object with all its keys
 local MOST_SHOWN = 50 -- records in a reply
@@ -3696,14 +3701,14 @@ function hold_records.restore(hold)
     hold_records.track(hold, tonumber(hold.ended) or NOW)
   end
 end
-lib[120] = hold_records
+lib[122] = hold_records
 end
 do
-local hold_pods = lib[119]
-local hold_records = lib[120]
+local hold_pods = lib[121]
+local hold_records = lib[122]
 local record = lib[35]
 local member_name = lib[75]
-local membership = lib[118]
+local membership = lib[120]
 local holds_key = lib[10]
 local BARRIER_OUTCOMES = {Opened = true, Failed = true, Deleted = true}
 local holds = {}
@@ -3901,15 +3906,15 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[121] = holds
+lib[123] = holds
 end
 do
-local hold_records = lib[120]
-local holds = lib[121]
+local hold_records = lib[122]
+local holds = lib[123]
 local record, set = lib[35], lib[37]
-local membership = lib[118]
+local membership = lib[120]
 local lease_key = lib[14]
-local in_use, lifecycle = lib[98], lib[100]
+local in_use, lifecycle = lib[100], lib[102]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
 local MOST_REVIEWED = 1000 -- leases; further ones become overdue when they are renewed
 local max_hold = {}
@@ -3971,7 +3976,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[122] = max_hold
+lib[124] = max_hold
 end
 do
 local set = lib[37]
@@ -4009,14 +4014,14 @@ end
 function newest.stops(object, token)
   return object.conflict == 'Replace' and newest.of(object).stops == token
 end
-lib[123] = newest
+lib[125] = newest
 end
 do
 local is_uninvited = lib[66]
 local record, wake = lib[35], lib[38]
 local read_members = lib[76]
 local is_parked, lease_key, request_key, wake_key = lib[13], lib[14], lib[19], lib[25]
-local entry_of, object_named = lib[94], lib[103]
+local entry_of, object_named = lib[96], lib[105]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local HIGHEST_PRIORITY = 1000
 local LONGEST_ITEMS = 50000 -- characters
@@ -4240,24 +4245,24 @@ local function promote(object)
     end
   end
 end
-lib[124] = confirm
-lib[125] = followers_of
-lib[126] = forget_waiter
-lib[127] = gone_from
-lib[128] = invite_back
-lib[129] = leave_queue
-lib[130] = order_of
-lib[131] = promote
-lib[132] = is_listening
-lib[133] = read_request
-lib[134] = request_of
-lib[135] = waiter_row
-lib[136] = wake_followers
+lib[126] = confirm
+lib[127] = followers_of
+lib[128] = forget_waiter
+lib[129] = gone_from
+lib[130] = invite_back
+lib[131] = leave_queue
+lib[132] = order_of
+lib[133] = promote
+lib[134] = is_listening
+lib[135] = read_request
+lib[136] = request_of
+lib[137] = waiter_row
+lib[138] = wake_followers
 end
 do
 local namespace_of = lib[17]
-local head_of, terms_of = lib[97], lib[106]
-local request_of = lib[134]
+local head_of, terms_of = lib[99], lib[108]
+local request_of = lib[136]
 local shares = lib[69]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -4362,16 +4367,16 @@ local function has_contender(object, holder)
     or passed[namespace_of(holder)] -- a waiter of the holder's own namespace waits for the cap
     or STEPS < 0 -- the search was cut short, and the request must not jump the queue
 end
-lib[137] = BACKFILL_SCAN
-lib[138] = has_contender
-lib[139] = next_contender
+lib[139] = BACKFILL_SCAN
+lib[140] = has_contender
+lib[141] = next_contender
 end
 do
 local record, set, wake = lib[35], lib[37], lib[38]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
-local drop_lease, entry_of, head_of, object_named, terms_of = lib[92], lib[94], lib[97], lib[103], lib[106]
-local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[126], lib[127], lib[128],
-  lib[132], lib[133]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[94], lib[96], lib[99], lib[105], lib[108]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[128], lib[129], lib[130],
+  lib[134], lib[135]
 local CHECK_AFTER = 10 -- ms from a grant until calls check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard asks, in case that no other call comes until then
 local CHECKED_AT_ONCE = 500 -- claims
@@ -4496,22 +4501,22 @@ local function stand_guard(object, asks_in)
   try('HSET', object.meta, 'guarded', text(NOW + latest))
   return latest
 end
-lib[140] = call_guard
-lib[141] = check_grants
-lib[142] = note_offer
-lib[143] = stand_guard
-lib[144] = test_next_waiters
+lib[142] = call_guard
+lib[143] = check_grants
+lib[144] = note_offer
+lib[145] = stand_guard
+lib[146] = test_next_waiters
 end
 do
-local next_contender = lib[139]
+local next_contender = lib[141]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of, lease_key, namespace_of, request_key = lib[7], lib[14], lib[17], lib[19]
-local newest = lib[123]
-local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[94], lib[95], lib[96], lib[99],
-  lib[103], lib[106]
-local leave_queue, order_of, promote = lib[129], lib[130], lib[131]
+local newest = lib[125]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[96], lib[97], lib[98], lib[101],
+  lib[105], lib[108]
+local leave_queue, order_of, promote = lib[131], lib[132], lib[133]
 local shares = lib[69]
-local slot_pauses = lib[85]
+local slot_pauses = lib[87]
 local function is_narrower(one, other)
   if one.narrowness == other.narrowness then
     return one.object.id < other.object.id
@@ -4711,13 +4716,13 @@ local function settle(request, served_object)
   end
   return false, move(request, places, places[#places].object)
 end
-lib[145] = enter_queue
-lib[146] = is_placed
-lib[147] = mark_waiter
-lib[148] = places_for
-lib[149] = settle
-lib[150] = stands_in
-lib[151] = sticking_point
+lib[147] = enter_queue
+lib[148] = is_placed
+lib[149] = mark_waiter
+lib[150] = places_for
+lib[151] = settle
+lib[152] = stands_in
+lib[153] = sticking_point
 end
 do
 local pod_fields = lib[67]
@@ -4725,10 +4730,10 @@ local note_awaited, record, wake = lib[33], lib[35], lib[38]
 local key_lists = lib[46]
 local MEMBER, MEMBERS_LIMIT = lib[70], lib[71]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[13], lib[14], lib[19], lib[20], lib[25]
-local entry_of, object_named, terms_of = lib[94], lib[103], lib[106]
-local enter_queue, is_placed, places_for, stands_in = lib[145], lib[146], lib[148], lib[150]
+local entry_of, object_named, terms_of = lib[96], lib[105], lib[108]
+local enter_queue, is_placed, places_for, stands_in = lib[147], lib[148], lib[150], lib[152]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[125], lib[129], lib[133], lib[136]
+local followers_of, leave_queue, read_request, wake_followers = lib[127], lib[131], lib[135], lib[138]
 local NO_NEXT_CHANGE = -1
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
@@ -4951,17 +4956,17 @@ local function join_queues(request, stored)
     end
   end
 end
-lib[152] = await_creation
-lib[153] = challenge
-lib[154] = drop_outdated
-lib[155] = follow
-lib[156] = join_queues
-lib[157] = keep_request
-lib[158] = leader_of
-lib[159] = leave_queues
-lib[160] = conflict_fields
-lib[161] = pass_place
-lib[162] = use_reservation
+lib[154] = await_creation
+lib[155] = challenge
+lib[156] = drop_outdated
+lib[157] = follow
+lib[158] = join_queues
+lib[159] = keep_request
+lib[160] = leader_of
+lib[161] = leave_queues
+lib[162] = conflict_fields
+lib[163] = pass_place
+lib[164] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -5014,14 +5019,14 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[163] = competitors
+lib[165] = competitors
 end
 do
-local competitors = lib[163]
-local leader_of = lib[158]
+local competitors = lib[165]
+local leader_of = lib[160]
 local is_parked = lib[13]
-local newest = lib[123]
-local read_request = lib[133]
+local newest = lib[125]
+local read_request = lib[135]
 local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000 -- a day in ms
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -5152,18 +5157,18 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[164] = ages
+lib[166] = ages
 end
 do
-local ages = lib[164]
-local competitors = lib[163]
-local conflict_fields, leave_queues = lib[160], lib[159]
-local holds = lib[121]
+local ages = lib[166]
+local competitors = lib[165]
+local conflict_fields, leave_queues = lib[162], lib[161]
+local holds = lib[123]
 local record, wake = lib[35], lib[38]
-local membership = lib[118]
+local membership = lib[120]
 local request_key = lib[19]
-local newest = lib[123]
-local read_request, wake_followers = lib[133], lib[136]
+local newest = lib[125]
+local read_request, wake_followers = lib[135], lib[138]
 local memory_key, recall = lib[40], lib[42]
 local WEEK = 604800000 -- ms
 local conflicts = {}
@@ -5342,14 +5347,14 @@ function conflicts.enter(request)
     conflicts.keep_entrant(object, request)
   end
 end
-lib[165] = conflicts
+lib[167] = conflicts
 end
 do
-local leave_queues = lib[159]
+local leave_queues = lib[161]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of = lib[7]
-local entry_of, is_too_large, object_named = lib[94], lib[99], lib[103]
-local leave_queue, request_of = lib[129], lib[134]
+local entry_of, is_too_large, object_named = lib[96], lib[101], lib[105]
+local leave_queue, request_of = lib[131], lib[136]
 local BATCH = 500 -- waiters that are read at once
 local function must_ask_again(object, request)
   local is_unjudged = object.conflict and not request.competitor
@@ -5404,21 +5409,21 @@ local function eject_all(object)
     end
   end
 end
-lib[166] = eject_all
+lib[168] = eject_all
 end
 do
-local check_grants, note_offer = lib[141], lib[142]
-local conflicts = lib[165]
-local BACKFILL_SCAN, next_contender = lib[137], lib[139]
-local eject_all = lib[166]
+local check_grants, note_offer = lib[143], lib[144]
+local conflicts = lib[167]
+local BACKFILL_SCAN, next_contender = lib[139], lib[141]
+local eject_all = lib[168]
 local set, wake = lib[37], lib[38]
 local key_lists = lib[46]
-local grant, moment_after, ttl_for = lib[109], lib[111], lib[116]
+local grant, moment_after, ttl_for = lib[111], lib[113], lib[118]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
-local entry_of, in_use, object_named, terms_of = lib[94], lib[98], lib[103], lib[106]
-local mark_waiter, settle = lib[147], lib[149]
+local entry_of, in_use, object_named, terms_of = lib[96], lib[100], lib[105], lib[108]
+local mark_waiter, settle = lib[149], lib[151]
 local plain = lib[65]
-local leave_queue, promote, read_request, wake_followers = lib[129], lib[131], lib[133], lib[136]
+local leave_queue, promote, read_request, wake_followers = lib[131], lib[133], lib[135], lib[138]
 local shares = lib[69]
 local FEATURES_OF_MESSAGE = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, defaultkeyttl = true, done = true, keyttl = true,
@@ -5542,16 +5547,16 @@ local function serve()
     end
   until not must_repeat
 end
-lib[167] = serve
+lib[169] = serve
 end
 do
-local call_guard, test_next_waiters = lib[140], lib[144]
+local call_guard, test_next_waiters = lib[142], lib[146]
 local announce, set, wake = lib[28], lib[37], lib[38]
-local max_hold = lib[122]
+local max_hold = lib[124]
 local request_key = lib[19]
-local conclude, head_of, in_use, next_expiry, terms_of = lib[91], lib[97], lib[98], lib[101], lib[106]
-local slot_pauses = lib[85]
-local serve = lib[167]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[93], lib[99], lib[100], lib[103], lib[108]
+local slot_pauses = lib[87]
+local serve = lib[169]
 local WATCHERS = 6
 local STAGGER = 25 -- ms between the looks of one watcher and the next
 local NEVER = -1 -- in place of the ms until a look
@@ -5656,27 +5661,27 @@ local function finish()
     end
   end
 end
-lib[168] = WATCHERS
-lib[169] = finish
-lib[170] = look_again
-lib[171] = next_moment
-lib[172] = note_look
+lib[170] = WATCHERS
+lib[171] = finish
+lib[172] = look_again
+lib[173] = next_moment
+lib[174] = note_look
 end
 do
-local competitors = lib[163]
+local competitors = lib[165]
 local record, save, wake = lib[35], lib[36], lib[38]
 local key_lists = lib[46]
 local keys = lib[51]
-local ttl_after_deletion = lib[115]
+local ttl_after_deletion = lib[117]
 local index_key, lease_key = lib[12], lib[14]
-local pauses = lib[84]
-local drop_lease, in_use, lifecycle = lib[92], lib[98], lib[100]
+local pauses = lib[86]
+local drop_lease, in_use, lifecycle = lib[94], lib[100], lib[102]
 local plain = lib[65]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[129]
+local leave_queue = lib[131]
 local next_epoch, recall, remember = lib[41], lib[42], lib[45]
 local shares = lib[69]
-local slots = lib[86]
+local slots = lib[88]
 local BATCH = 500
 local ENDLESS_KEPT = 2000 -- each pod without a sidecar has a lease without an end
 local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach', 'resumes'}
@@ -6100,18 +6105,21 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, NOW_TEXT)
   return {'released', NO_NEXT_CHANGE}
 end
-lib[173] = acquire_shortcut
-lib[174] = release_shortcut
+lib[175] = acquire_shortcut
+lib[176] = release_shortcut
 end
 do
-local membership = lib[118]
+local membership = lib[120]
 local SCRIPT = '^(%S*) %S* script' -- matches the name of a script, and captures the uid of its pod
 local scripts = {}
 local function has_line(lines, line)
   return string.find('\n' .. lines .. '\n', '\n' .. line .. '\n', 1, true) ~= nil
 end
-function scripts.is_script(request)
-  return string.match(request.member, SCRIPT) ~= nil
+function scripts.is_script(member)
+  return string.match(member, SCRIPT) ~= nil
+end
+function scripts.all_of(uid)
+  return uid .. ' scripts'
 end
 local function rivals_at(request, lease)
   local rivals = {}
@@ -6154,20 +6162,84 @@ function scripts.keepers_of(object, holder, named)
   end
   return table.concat(keepers, '\n')
 end
-lib[175] = scripts
+lib[177] = scripts
 end
 do
-local finish = lib[169]
+local LONGEST_OUTAGE = lib[80]
+local alive_key = lib[4]
+local forget, memory_key, recall = lib[39], lib[40], lib[42]
+local early_releases = {}
+local function record_name(holder, uid)
+  return 'early/' .. uid .. '/' .. holder
+end
+function early_releases.note(object, holder, uid, token)
+  call('SET', memory_key(object, record_name(holder, uid)), token, 'PX', LONGEST_OUTAGE)
+  call('SET', alive_key(uid), 'released', 'XX', 'KEEPTTL')
+  try('PUBLISH', PREFIX .. 'nudge', 'pod/' .. uid)
+end
+function early_releases.covers(object, holder, uid, token)
+  local released_token = uid ~= '' and tonumber(recall(object, record_name(holder, uid)) or '')
+  return released_token and released_token >= (tonumber(token) or math.huge)
+end
+function early_releases.forget(object, holder, uid)
+  forget(object, record_name(holder, uid))
+end
+lib[178] = early_releases
+end
+do
+local is_pod_or_host, uid_of = lib[78], lib[79]
+local membership = lib[120]
+local scripts = lib[177]
+local own_shares = {}
+local function shares_where(lease, test)
+  local shares = {}
+  for _, client in ipairs(membership.clients(lease)) do
+    if test(client.name) then
+      shares[#shares + 1] = client.name
+    end
+  end
+  return shares
+end
+function own_shares.choose(lease, uid, scope, is_by_script)
+  local is_within_exec = scope == 'share'
+  if is_by_script then
+    return shares_where(lease, scripts.is_script), lease.only_client and not is_within_exec
+  end
+  if scope == '' or (uid == '' and not is_within_exec) then
+    return {}, true
+  end
+  local function is_own(share)
+    return uid_of(share) == uid and (is_pod_or_host(share) or scripts.is_script(share))
+  end
+  return shares_where(lease, is_own), not is_within_exec
+end
+function own_shares.include_pod(lease, uid, shares)
+  local function is_pod(share)
+    return uid ~= '' and uid_of(share) == uid and is_pod_or_host(share)
+  end
+  for _, share in ipairs(shares) do
+    if is_pod(share) then
+      return true
+    end
+  end
+  return #shares == 0 and #shares_where(lease, is_pod) > 0
+end
+lib[179] = own_shares
+end
+do
+local early_releases = lib[178]
+local finish = lib[171]
 local announce, record = lib[28], lib[35]
 local USES = lib[50]
-local client_of = lib[72]
-local membership = lib[118]
+local client_of, uid_of = lib[72], lib[79]
+local membership = lib[120]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
-local conclude, object_for, return_lease = lib[91], lib[102], lib[105]
-local forget_waiter = lib[126]
+local own_shares = lib[179]
+local conclude, object_for, return_lease = lib[93], lib[104], lib[107]
+local forget_waiter = lib[128]
 local recall, recall_reply, remember = lib[42], lib[43], lib[45]
-local scripts = lib[175]
-local release_shortcut = lib[174]
+local scripts = lib[177]
+local release_shortcut = lib[176]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
 local function record_release(object, token, leaving_member)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
@@ -6258,24 +6330,67 @@ local function may_be_relied_on(object, holder, token, member)
   end
   return is_joined_or_restored or not lease.only_member
 end
+local function release_for_caller(lease, request_id, scope, caller, named_scripts)
+  local object, holder, uid = lease.object, lease.holder, uid_of(caller)
+  local keepers = scripts.keepers_of(object, holder, named_scripts)
+  if keepers then
+    return 'held', keepers
+  end
+  local shares, may_end_all = own_shares.choose(lease, uid, scope, named_scripts ~= nil)
+  if #shares == 0 and (not may_end_all or (scope == 'retry' and may_be_relied_on(object, holder, lease.token))) then
+    return 'refused'
+  end
+  if own_shares.include_pod(lease, uid, shares) then
+    early_releases.note(object, holder, uid, lease.token)
+  end
+  for i = 1, math.max(#shares, 1) do -- without a share, `free` ends the whole lease
+    free(object, request_id, holder, lease.token, shares[i])
+  end
+  if call('ZSCORE', object.leases, holder) then
+    remember(object, request_id, 'left')
+    return 'left'
+  end
+  return 'released'
+end
+local function note_release_of_caller(object, holder, scope, caller, is_by_script)
+  local uid = uid_of(caller)
+  if uid ~= '' and not is_by_script and not object.epoch then
+    early_releases.note(object, holder, uid, text(NOW_US))
+  end
+  local means_all = (scope == '' and not is_by_script) or (uid == '' and scope ~= 'share')
+  if means_all then
+    note_release(object, holder)
+  else
+    membership.note_left(object, holder, scripts.all_of(uid))
+  end
+end
 local function release(object, request_id, holder, token, member, scope)
   local first_code = recall_reply(object, request_id)
   if first_code then
     return first_code -- a retry must not free a lease that the holder got since
+  end
+  local caller, named_scripts = ARGV[10], ARGV[11]
+  local lease = caller and call('ZSCORE', object.leases, holder) and membership.read(object, holder)
+  if lease and (token == '' or token == lease.token) then
+    local code, keepers = release_for_caller(lease, request_id, scope, caller, named_scripts)
+    return code, false, keepers
   elseif scope == 'retry' and may_be_relied_on(object, holder, token, member) then
     return 'refused'
-  end
-  local keepers = scripts.keepers_of(object, holder, ARGV[10])
-  if keepers then
-    return 'held', false, keepers
   end
   local is_freed, has_ended = free(object, request_id, holder, token, member, scope)
   if is_freed then
     return 'released', has_ended
   end
+  if member and early_releases.covers(object, holder, uid_of(member), token) then
+    return 'released' -- the caller is the sidecar, which has not noticed yet that its pod has released
+  end
   local code = why_not_freed(object, holder)
   remember(object, request_id, code)
-  note_release(object, holder, member, scope)
+  if caller then
+    note_release_of_caller(object, holder, scope, caller, named_scripts ~= nil)
+  else
+    note_release(object, holder, member, scope)
+  end
   return code
 end
 operation('permit_release', FREES, function()
@@ -6305,18 +6420,20 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[169]
-local keep_spare = lib[79]
-local hold_pods = lib[119]
-local hold_records = lib[120]
+local early_releases = lib[178]
+local finish = lib[171]
+local keep_spare = lib[81]
+local hold_pods = lib[121]
+local hold_records = lib[122]
 local announce = lib[28]
 local USES = lib[50]
-local moment_after, set_expiry = lib[111], lib[113]
-local max_hold = lib[122]
-local client_of = lib[72]
-local membership = lib[118]
-local STARTED, conclude, lifecycle, object_for = lib[89], lib[91], lib[100], lib[102]
-local confirm = lib[124]
+local moment_after, set_expiry = lib[113], lib[115]
+local max_hold = lib[124]
+local client_of, uid_of = lib[72], lib[79]
+local membership = lib[120]
+local STARTED, conclude, lifecycle, object_for = lib[91], lib[93], lib[102], lib[104]
+local confirm = lib[126]
+local scripts = lib[177]
 local function renew_alone(lease, ttl, ends)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, ends)
@@ -6331,9 +6448,14 @@ local function renew_alone(lease, ttl, ends)
   end
 end
 local function may_join(lease, member)
-  if lease.is_hold and not membership.has_client(lease, member) then
-    local uid = string.match(member, '^%S*')
-    if hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
+  if not membership.has_client(lease, member) then
+    local uid = uid_of(member)
+    local has_released = scripts.is_script(member) or membership.left_at(lease.object, lease.holder, member) > 0
+      or early_releases.covers(lease.object, lease.holder, uid, lease.token)
+    if has_released then
+      return false
+    end
+    if lease.is_hold and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), uid) then
       return false
     end
   end
@@ -6401,6 +6523,14 @@ local function leaves_queue_alone(object, ends)
   return first_expiry and first_expiry > NOW and ends >= first_expiry
     and not object.has_new_spec and not object.features.maxhold
 end
+local function answer_sidecar(reply, object, holder, token, member)
+  local uid = uid_of(member)
+  if reply[1] == 'renewed' then
+    early_releases.forget(object, holder, uid)
+  elseif early_releases.covers(object, holder, uid, token) then
+    reply[1] = 'released'
+  end
+end
 operation('permit_renew', FREES, function()
   local holder, token, _, member, pod_flag, by_name = unpack(ARGV, 1, 6)
   local ttl = whole(3, 'ttl', -1)
@@ -6412,6 +6542,9 @@ operation('permit_renew', FREES, function()
     return {'renewed', -1, token_or_zero, STARTED, 1}
   end
   local reply, confirmed_until = renew(object, holder, token, ttl, member, ends_with_pod, by_name)
+  if ends_with_pod then
+    answer_sidecar(reply, object, holder, token, member)
+  end
   if confirmed_until and leaves_queue_alone(object, confirmed_until) then
     conclude(object) -- only saves it
     announce(object)
@@ -6422,9 +6555,9 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local set_expiry = lib[113]
-local membership = lib[118]
-local lifecycle = lib[100]
+local set_expiry = lib[115]
+local membership = lib[120]
+local lifecycle = lib[102]
 local binding = {}
 function binding.mark(lease, grace, installation)
   membership.set(lease, 'grace', text(grace))
@@ -6441,16 +6574,16 @@ function binding.bind(lease, member, grace, installation)
   lifecycle.keep_left_leases(object, NOW + BOUND_LEASE_TTL) -- if its custom resource was deleted
   object.span = nil
 end
-lib[176] = binding
+lib[180] = binding
 end
 do
-local binding = lib[176]
-local finish = lib[169]
-local moment_after, set_expiry = lib[111], lib[113]
-local membership = lib[118]
-local newest = lib[123]
-local check_count, entry_of, object_named = lib[90], lib[94], lib[103]
-local confirm = lib[124]
+local binding = lib[180]
+local finish = lib[171]
+local moment_after, set_expiry = lib[113], lib[115]
+local membership = lib[120]
+local newest = lib[125]
+local check_count, entry_of, object_named = lib[92], lib[96], lib[105]
+local confirm = lib[126]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local function own_lease(object, request)
   local lease = membership.read(object, entry_of(object, request)) -- the holder, or at a rate limit '<holder>#<id>'
@@ -6498,10 +6631,10 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local binding = lib[176]
-local finish = lib[169]
-local membership = lib[118]
-local check_count, lifecycle, object_named = lib[90], lib[100], lib[103]
+local binding = lib[180]
+local finish = lib[171]
+local membership = lib[120]
+local check_count, lifecycle, object_named = lib[92], lib[102], lib[105]
 local FIRST_OBJECT = 6 -- its position in ARGV
 local MOST_HOLDERS = 3
 local BIND_AT = 1 / 3 -- the part of the TTL that is left when a lease is bound
@@ -6593,11 +6726,11 @@ operation('permit_retain', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local record = lib[35]
-local membership = lib[118]
-local object_of_key, return_lease = lib[104], lib[105]
-local forget_waiter = lib[126]
+local membership = lib[120]
+local object_of_key, return_lease = lib[106], lib[107]
+local forget_waiter = lib[128]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -6641,13 +6774,13 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[169]
-local hold_records = lib[120]
-local holds = lib[121]
+local finish = lib[171]
+local hold_records = lib[122]
+local holds = lib[123]
 local USES = lib[50]
-local moment_after = lib[111]
-local membership = lib[118]
-local object_for = lib[102]
+local moment_after = lib[113]
+local membership = lib[120]
+local object_for = lib[104]
 local function keep(hold, callers_seen)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
@@ -6689,12 +6822,12 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[169]
-local hold_pods = lib[119]
-local hold_records = lib[120]
-local holds = lib[121]
+local finish = lib[171]
+local hold_pods = lib[121]
+local hold_records = lib[122]
+local holds = lib[123]
 local USES = lib[50]
-local object_for = lib[102]
+local object_for = lib[104]
 local FIELDS, records = lib[1], lib[2]
 local function forget_unstarted_pod(hold, uid)
   local has_done_no_work = hold_pods.remove_unstarted(hold, uid)
@@ -6724,9 +6857,9 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[169]
+local finish = lib[171]
 local record = lib[35]
-local object_of_key = lib[104]
+local object_of_key = lib[106]
 local recall_reply, remember = lib[43], lib[45]
 operation('permit_lost', GROWS, function()
   local request_id, holder, token, detail = unpack(ARGV, 1, 4)
@@ -6742,10 +6875,10 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[169]
-local max_hold = lib[122]
+local finish = lib[171]
+local max_hold = lib[124]
 local lease_key = lib[14]
-local object_of_key = lib[104]
+local object_of_key = lib[106]
 operation('permit_time_left', FREES, function()
   local holder, token = unpack(ARGV, 1, 2)
   local object = object_of_key() -- the object that KEY names
@@ -6760,17 +6893,17 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[163]
-local finish, next_moment = lib[169], lib[171]
-local hold_records = lib[120]
+local competitors = lib[165]
+local finish, next_moment = lib[171], lib[173]
+local hold_records = lib[122]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local membership = lib[118]
+local membership = lib[120]
 local lease_key = lib[14]
-local pauses = lib[84]
-local in_use, object_for = lib[98], lib[102]
+local pauses = lib[86]
+local in_use, object_for = lib[100], lib[104]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[125], lib[134], lib[135]
+local followers_of, request_of, waiter_row = lib[127], lib[136], lib[137]
 local shares = lib[69]
 local MOST_NAMESPACES = 100
 local LEASE_FIELDS = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}
@@ -6914,7 +7047,7 @@ do
 local listeners_of = lib[56]
 local awaited_key, meta_of = lib[5], lib[15]
 local records = lib[2]
-local read_request, waiter_row = lib[133], lib[135]
+local read_request, waiter_row = lib[135], lib[137]
 local LONGEST_OBSTACLES = 200000 -- characters
 local function absent_objects(limit)
   local absent = {}
@@ -6965,18 +7098,18 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local acquires = lib[117]
-local has_contender = lib[138]
+local acquires = lib[119]
+local has_contender = lib[140]
 local is_uninvited, pod_fields = lib[66], lib[67]
 local record, wake = lib[35], lib[38]
-local moment_for, set_expiry, set_permits, ttl_for = lib[112], lib[113], lib[114], lib[116]
+local moment_for, set_expiry, set_permits, ttl_for = lib[114], lib[115], lib[116], lib[118]
 local client_of = lib[72]
-local membership = lib[118]
+local membership = lib[120]
 local alive_key, is_parked, request_key = lib[4], lib[13], lib[19]
-local newest = lib[123]
-local end_lease, entry_of, fits, is_too_large = lib[93], lib[94], lib[96], lib[99]
-local confirm = lib[124]
-local scripts = lib[175]
+local newest = lib[125]
+local end_lease, entry_of, fits, is_too_large = lib[95], lib[96], lib[98], lib[101]
+local confirm = lib[126]
+local scripts = lib[177]
 local function first_item(request, test)
   local items = request.items
   for i = 1, #items do -- an acquire runs this loop up to ten times, and `ipairs` would treble its cost
@@ -7034,7 +7167,7 @@ local function is_successor(request, lease)
   return is_own_grant or has_client_ended(request, lease)
 end
 local function predecessors_of(request)
-  if scripts.is_script(request) then
+  if scripts.is_script(request.member) then
     return scripts.rivals_of(request)
   end
   local client = client_of(request.member)
@@ -7153,7 +7286,7 @@ local function keep_one(request, item)
     if is_new_client then
       record(object, 'joined', request.holder, lease.token, '', request.pod)
     end
-    if scripts.is_script(request) then
+    if scripts.is_script(request.member) then
       scripts.remove_ended(request, lease)
     end
   end
@@ -7189,17 +7322,17 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[177] = first_item
-lib[178] = is_of_predecessor
-lib[179] = keep_all
-lib[180] = lease_of
+lib[181] = first_item
+lib[182] = is_of_predecessor
+lib[183] = keep_all
+lib[184] = lease_of
 end
 do
-local use_reservation = lib[162]
+local use_reservation = lib[164]
 local MAKES = lib[48]
 local member_name = lib[75]
 local id_of, request_key = lib[11], lib[19]
-local check_count, conclude, object_named = lib[90], lib[91], lib[103]
+local check_count, conclude, object_named = lib[92], lib[93], lib[105]
 local plain = lib[65]
 local FIRST_PAIR = 10 -- the position in ARGV of the first further object or option
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
@@ -7268,14 +7401,14 @@ local function read_arguments()
   use_reservation(request) -- at a rate limit, a pod takes over what its parked request has got
   return request
 end
-lib[181] = read_arguments
+lib[185] = read_arguments
 end
 do
-local BACKFILL_SCAN = lib[137]
+local BACKFILL_SCAN = lib[139]
 local namespace_of = lib[17]
-local in_use = lib[98]
+local in_use = lib[100]
 local shares = lib[69]
-local slot_pauses = lib[85]
+local slot_pauses = lib[87]
 local function permits_of_start(object, start)
   local weight = object.extra > 0 and call('HGET', object.weights, start)
   return tonumber(weight or 1)
@@ -7355,17 +7488,17 @@ local function retry_after(request)
   end
   return nil
 end
-lib[182] = retry_after
+lib[186] = retry_after
 end
 do
-local stand_guard = lib[143]
-local look_again, note_look = lib[170], lib[172]
-local retry_after = lib[182]
-local first_item = lib[177]
-local holds = lib[121]
-local moment_for = lib[112]
+local stand_guard = lib[145]
+local look_again, note_look = lib[172], lib[174]
+local retry_after = lib[186]
+local first_item = lib[181]
+local holds = lib[123]
+local moment_for = lib[114]
 local lease_key, namespace_of = lib[14], lib[17]
-local STARTED, entry_of, in_use = lib[89], lib[94], lib[98]
+local STARTED, entry_of, in_use = lib[91], lib[96], lib[100]
 local records = lib[2]
 local shares = lib[69]
 local HOLDERS_NAMED = 3 -- a reply names the holders of an object that has at most so many
@@ -7445,34 +7578,34 @@ local function reply_without_grant(request, code, object, next_change, winner)
   local reply = records.append({code, next_change}, request.remarks or {})
   return records.append(reply, describe_obstacle(request, code, object, rank, winner))
 end
-lib[183] = reply_to_grant
-lib[184] = reply_without_grant
+lib[187] = reply_to_grant
+lib[188] = reply_without_grant
 end
 do
-local read_arguments = lib[181]
-local reply_to_grant, reply_without_grant = lib[183], lib[184]
-local ages = lib[164]
-local conflicts = lib[165]
-local has_contender = lib[138]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[153], lib[154], lib[155],
-  lib[156], lib[157], lib[158]
-local finish = lib[169]
+local read_arguments = lib[185]
+local reply_to_grant, reply_without_grant = lib[187], lib[188]
+local ages = lib[166]
+local conflicts = lib[167]
+local has_contender = lib[140]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of = lib[155], lib[156], lib[157],
+  lib[158], lib[159], lib[160]
+local finish = lib[171]
 local is_uninvited = lib[66]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[177], lib[178], lib[179], lib[180]
-local holds = lib[121]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[181], lib[182], lib[183], lib[184]
+local holds = lib[123]
 local announce, record = lib[28], lib[35]
 local key_lists = lib[46]
-local add_lease, describe_lease, grant, moment_for = lib[107], lib[108], lib[109], lib[112]
-local max_hold = lib[122]
+local add_lease, describe_lease, grant, moment_for = lib[109], lib[110], lib[111], lib[114]
+local max_hold = lib[124]
 local is_parked = lib[13]
-local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[89], lib[91],
-  lib[94], lib[96], lib[97], lib[99], lib[100], lib[105]
-local stands_in = lib[150]
+local STARTED, conclude, entry_of, fits, head_of, is_too_large, lifecycle, return_lease = lib[91], lib[93],
+  lib[96], lib[98], lib[99], lib[101], lib[102], lib[107]
+local stands_in = lib[152]
 local plain = lib[65]
 local note_pod = lib[68]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[126], lib[129], lib[133], lib[136]
-local acquire_shortcut = lib[173]
-local serve = lib[167]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[128], lib[131], lib[135], lib[138]
+local acquire_shortcut = lib[175]
+local serve = lib[169]
 local AT_ONCE_FEATURES = {cap = true, defaultkeyttl = true, keyttl = true, window = true}
 local NO_NEXT_CHANGE = -1
 local function would_never_end(request, object)
@@ -7753,15 +7886,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[161]
-local finish = lib[169]
+local pass_place = lib[163]
+local finish = lib[171]
 local record = lib[35]
 local key_lists = lib[46]
-local membership = lib[118]
+local membership = lib[120]
 local lease_key, request_key, wake_key = lib[14], lib[19], lib[25]
-local check_count, entry_of, object_named, object_of_key, return_lease = lib[90], lib[94], lib[103], lib[104],
-  lib[105]
-local leave_queue = lib[129]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[92], lib[96], lib[105], lib[106],
+  lib[107]
+local leave_queue = lib[131]
 local FIRST_OBJECT = 4 -- the position in ARGV of the first object besides that of KEY
 local function give_up_lease(object, entry, request_id, member)
   if not call('ZSCORE', object.leases, entry) then
@@ -7824,16 +7957,16 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local conflicts = lib[165]
-local await_creation = lib[152]
-local WATCHERS, finish, look_again, note_look = lib[168], lib[169], lib[170], lib[172]
+local conflicts = lib[167]
+local await_creation = lib[154]
+local WATCHERS, finish, look_again, note_look = lib[170], lib[171], lib[172], lib[174]
 local is_uninvited = lib[66]
 local key_lists = lib[46]
-local moment_for, set_expiry = lib[112], lib[113]
+local moment_for, set_expiry = lib[114], lib[115]
 local is_parked, lease_key, request_key, sequence_key = lib[13], lib[14], lib[19], lib[20]
-local entry_of, object_named = lib[94], lib[103]
-local stands_in, sticking_point = lib[150], lib[151]
-local read_request = lib[133]
+local entry_of, object_named = lib[96], lib[105]
+local stands_in, sticking_point = lib[152], lib[153]
+local read_request = lib[135]
 local NOT_DUE = -1 -- in place of the ms until the next heartbeat
 local RENEWALS_PER_TTL = 3
 local function is_outdated(object)
@@ -8022,19 +8155,23 @@ operation('permit_stay', FREES, function()
 end)
 end
 do
-local keep_spare = lib[79]
+local binding = lib[180]
+local early_releases = lib[178]
+local keep_spare = lib[81]
 local pod_fields = lib[67]
-local hold_records = lib[120]
+local hold_records = lib[122]
 local save, set, wake = lib[36], lib[37], lib[38]
 local MAKES = lib[48]
-local add_lease, moment_after, set_permits = lib[107], lib[111], lib[114]
-local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[70], lib[71], lib[72], lib[75]
-local membership = lib[118]
+local add_lease, moment_after, set_permits = lib[109], lib[113], lib[116]
+local MEMBER, MEMBERS_LIMIT, client_of, is_pod_or_host, member_name, uid_of = lib[70], lib[71], lib[72],
+  lib[78], lib[75], lib[79]
+local membership = lib[120]
 local lease_key, split_id = lib[14], lib[23]
-local drop_lease, object_named = lib[92], lib[103]
+local drop_lease, object_named = lib[94], lib[105]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[129]
+local leave_queue = lib[131]
 local recall = lib[42]
+local scripts = lib[177]
 local lost_leases = {}
 function lost_leases.check(leases)
   for _, lease in ipairs(leases or {}) do
@@ -8049,9 +8186,11 @@ local function was_released(object, lease)
   return released_at >= tonumber(lease.since)
 end
 local function has_left(object, lease, member)
-  local granted_at = tonumber(lease.since)
-  return membership.left_at(object, lease.holder, member) >= granted_at
-    or membership.left_at(object, lease.holder, client_of(member)) >= granted_at
+  local holder, granted_at, uid = lease.holder, tonumber(lease.since), uid_of(member)
+  return membership.left_at(object, holder, member) >= granted_at
+    or membership.left_at(object, holder, client_of(member)) >= granted_at
+    or (scripts.is_script(member) and membership.left_at(object, holder, scripts.all_of(uid)) >= granted_at)
+    or (is_pod_or_host(member) and early_releases.covers(object, holder, uid, lease.token))
 end
 local function remaining_members(object, lease)
   local remaining = {}
@@ -8143,6 +8282,15 @@ local function belongs_to(new_object, lease)
   end
   return object_id == new_object.id
 end
+local function put_bound(object, lease)
+  local present = call('ZSCORE', object.leases, lease.holder) and membership.read(object, lease.holder)
+  if present and present.token == lease.token and not present.only_client then
+    binding.bind(present, member_name(lease.pod, lease.uid), tonumber(lease.grace), lease.installation)
+  else
+    drop_lease(object, lease.holder)
+    lost_leases.bring_back(object, lease)
+  end
+end
 function lost_leases.bring_back_bound(new_object, leases)
   local is_rate_limit = new_object.window
   if not leases or is_rate_limit then
@@ -8153,23 +8301,23 @@ function lost_leases.bring_back_bound(new_object, leases)
     if belongs_to(new_object, lease) then
       local object = object_named(lease.object, MAKES) -- creates a missing key
       if lost_leases.is_in_use(object, lease) then
-        drop_lease(object, lease.holder)
-        lost_leases.bring_back(object, lease)
+        put_bound(object, lease)
         set(object, 'token', text(object.token))
         object.changed = true
       end
     end
   end
 end
-lib[185] = lost_leases
+lib[189] = lost_leases
 end
 do
+local early_releases = lib[178]
 local save, set = lib[36], lib[37]
 local MAKES = lib[48]
-local lost_leases = lib[185]
-local membership = lib[118]
-local object_named = lib[103]
-local slots = lib[86]
+local lost_leases = lib[189]
+local membership = lib[120]
+local object_named = lib[105]
+local slots = lib[88]
 local placeholders = {}
 function placeholders.check(list)
   for _, placeholder in ipairs(list or {}) do
@@ -8184,14 +8332,14 @@ local function pods_of(object, holder)
   local lease = call('ZSCORE', object.leases, holder) and membership.read(object, holder)
   return lease and membership.pods(lease) or {}
 end
-local function has_lease(object, placeholder, pods_by_lease)
+local function is_needless(object, placeholder, pods_by_lease)
   if call('ZSCORE', object.leases, placeholder.holder) then
     return true
   end
   for holder in string.gmatch(placeholder.names, '[^\n]+') do
     local lease_id = object.id .. '\n' .. holder
     pods_by_lease[lease_id] = pods_by_lease[lease_id] or pods_of(object, holder)
-    if pods_by_lease[lease_id][placeholder.uid] then
+    if pods_by_lease[lease_id][placeholder.uid] or early_releases.covers(object, holder, placeholder.uid, '0') then
       return true
     end
   end
@@ -8219,25 +8367,25 @@ function placeholders.add_missing(opened_object, list)
       break
     end
     local object = object_named(placeholder.object, MAKES) -- creates a missing key
-    if not has_lease(object, placeholder, pods_by_lease) then
+    if not is_needless(object, placeholder, pods_by_lease) then
       add(object, placeholder)
       count = count + 1
     end
   end
   return count
 end
-lib[186] = placeholders
+lib[190] = placeholders
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local record, save = lib[35], lib[36]
 local key_lists = lib[46]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[185]
+local lost_leases = lib[189]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
-local lifecycle, object_of_key = lib[100], lib[104]
+local lifecycle, object_of_key = lib[102], lib[106]
 local FIELDS, records = lib[1], lib[2]
 local function changes_window(object, spec)
   local is_rate_limit, would_be_rate_limit = object.window ~= nil, spec.window ~= nil
@@ -8349,12 +8497,12 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[163]
-local finish = lib[169]
+local competitors = lib[165]
+local finish = lib[171]
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
 local may_delete = lib[61]
-local lifecycle, object_for = lib[100], lib[102]
+local lifecycle, object_for = lib[102], lib[104]
 local recall_reply, remember = lib[43], lib[45]
 local function remove_leases(object, had_resource)
   local may_be_replaced = had_resource and not object.parent
@@ -8412,10 +8560,10 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
-local lifecycle, object_for = lib[100], lib[102]
+local lifecycle, object_for = lib[102], lib[104]
 local recall_reply, remember = lib[43], lib[45]
 operation('permit_reset', FREES, function()
   local request_id, detail = unpack(ARGV, 1, 2)
@@ -8441,15 +8589,15 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local MAKES = lib[48]
-local moment_after = lib[111]
+local moment_after = lib[113]
 local id_of, split_id = lib[11], lib[23]
-local pauses = lib[84]
-local object_for = lib[102]
+local pauses = lib[86]
+local object_for = lib[104]
 local recall_request, remember = lib[44], lib[45]
-local slot_pauses = lib[85]
-local slots = lib[86]
+local slot_pauses = lib[87]
+local slots = lib[88]
 local function pause(object, slot_names, ends, who, reason)
   local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. who .. '\n' .. reason -- the format of lib/pauses
   if #slot_names == 0 then
@@ -8486,13 +8634,13 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local keys = lib[51]
-local pauses = lib[84]
-local object_for = lib[102]
+local pauses = lib[86]
+local object_for = lib[104]
 local recall_reply, remember = lib[43], lib[45]
-local slot_pauses = lib[85]
-local slots = lib[86]
+local slot_pauses = lib[87]
+local slots = lib[88]
 local function end_pauses(object, slot_names, who)
   if #slot_names == 0 and object.own_pause then
     pauses.remove(object, who)
@@ -8534,19 +8682,19 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[163]
-local finish, next_moment = lib[169], lib[171]
-local hold_records = lib[120]
+local competitors = lib[165]
+local finish, next_moment = lib[171], lib[173]
+local hold_records = lib[122]
 local record, set = lib[35], lib[37]
 local keys = lib[51]
 local lasting_keys = lib[47]
-local lost_leases = lib[185]
-local pauses = lib[84]
-local in_use, lifecycle, object_for = lib[98], lib[100], lib[102]
-local placeholders = lib[186]
+local lost_leases = lib[189]
+local pauses = lib[86]
+local in_use, lifecycle, object_for = lib[100], lib[102], lib[104]
+local placeholders = lib[190]
 local records = lib[2]
 local is_lost, read_lost, restore = lib[62], lib[63], lib[64]
-local slots = lib[86]
+local slots = lib[88]
 local function restore_hash(object, lost)
   local state = lost.state
   lifecycle.begin_epoch(object)
@@ -8636,9 +8784,9 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[169]
-local object_of_key = lib[104]
-local placeholders = lib[186]
+local finish = lib[171]
+local object_of_key = lib[106]
+local placeholders = lib[190]
 local records = lib[2]
 operation('permit_placehold', GROWS, function()
   local _, lists = records.read(1)
@@ -8650,9 +8798,9 @@ operation('permit_placehold', GROWS, function()
 end)
 end
 do
-local finish = lib[169]
+local finish = lib[171]
 local MENTIONS = lib[49]
-local object_for = lib[102]
+local object_for = lib[104]
 operation('permit_keep', FREES, function()
   local object = object_for(MENTIONS) -- opens the key, but does not create a missing one
   object.used = true
@@ -8662,8 +8810,8 @@ end)
 end
 do
 local lease_key = lib[14]
-local return_lease = lib[105]
-local forget_waiter = lib[126]
+local return_lease = lib[107]
+local forget_waiter = lib[128]
 local recall = lib[42]
 local function token_of_live_lease(object, holder)
   local expiry = call('ZSCORE', object.leases, holder)
@@ -8691,18 +8839,18 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[187] = lease_to_run
-lib[188] = stop_running
+lib[191] = lease_to_run
+lib[192] = stop_running
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local broadcast, record = lib[30], lib[35]
 local USES = lib[50]
 local end_waits = lib[54]
-local lease_to_run, stop_running = lib[187], lib[188]
-local lifecycle, object_for = lib[100], lib[102]
+local lease_to_run, stop_running = lib[191], lib[192]
+local lifecycle, object_for = lib[102], lib[104]
 local recall_reply, remember = lib[43], lib[45]
-local scripts = lib[175]
+local scripts = lib[177]
 local function answer_when_done(object, holder, token)
   local executor, executor_token = unpack(call('HMGET', object.meta, 'executor', 'sealed'), 1, 2)
   local is_same_run = executor == holder and (token == '' or token == executor_token)
@@ -8754,13 +8902,13 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[169], lib[171]
+local finish, next_moment = lib[171], lib[173]
 local record = lib[35]
 local USES = lib[50]
-local lease_to_run, stop_running = lib[187], lib[188]
-local object_for = lib[102]
+local lease_to_run, stop_running = lib[191], lib[192]
+local object_for = lib[104]
 local recall_reply, remember = lib[43], lib[45]
-local scripts = lib[175]
+local scripts = lib[177]
 local function decide(object, request, holder, token, reason)
   if recall_reply(object, request) then
     return 'failed'
@@ -8795,11 +8943,11 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[169]
+local finish = lib[171]
 local note_awaited = lib[33]
 local MAKES = lib[48]
 local keep_listener = lib[55]
-local object_for = lib[102]
+local object_for = lib[104]
 local ONLY_CYCLE = 1
 local NEVER = -1
 operation('once_wait', GROWS, function()
@@ -9010,27 +9158,27 @@ local function save_and_announce(object)
     announce(object)
   end
 end
-lib[189] = await_creation
-lib[190] = change
-lib[191] = clear_fields
-lib[192] = is_parent
-lib[193] = ms_since_opening
-lib[194] = ms_until_next_poll
-lib[195] = number
-lib[196] = publish_progress
-lib[197] = publish_state
-lib[198] = read_latch
-lib[199] = register_waiter
-lib[200] = save_and_announce
-lib[201] = start_epoch
-lib[202] = store_name
-lib[203] = stored_reply
-lib[204] = unregister_waiter
+lib[193] = await_creation
+lib[194] = change
+lib[195] = clear_fields
+lib[196] = is_parent
+lib[197] = ms_since_opening
+lib[198] = ms_until_next_poll
+lib[199] = number
+lib[200] = publish_progress
+lib[201] = publish_state
+lib[202] = read_latch
+lib[203] = register_waiter
+lib[204] = save_and_announce
+lib[205] = start_epoch
+lib[206] = store_name
+lib[207] = stored_reply
+lib[208] = unregister_waiter
 end
 do
 local broadcast, record = lib[30], lib[35]
 local keys = lib[51]
-local change, read_latch, save_and_announce = lib[190], lib[198], lib[200]
+local change, read_latch, save_and_announce = lib[194], lib[202], lib[204]
 local index_key = lib[12]
 local is_foreign, is_successor = lib[59], lib[60]
 local records = lib[2]
@@ -9183,11 +9331,11 @@ local function reset(kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[205] = define
-lib[206] = import
-lib[207] = latch_kind
-lib[208] = load_latch
-lib[209] = reset
+lib[209] = define
+lib[210] = import
+lib[211] = latch_kind
+lib[212] = load_latch
+lib[213] = reset
 end
 do
 local notes = {}
@@ -9233,10 +9381,10 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[210] = notes
+lib[214] = notes
 end
 do
-local notes = lib[210]
+local notes = lib[214]
 local MOST_REPEATS = 1000 -- of one cycle
 local attempts = {}
 local function encode(participant)
@@ -9315,12 +9463,12 @@ function attempts.restore_repeat(object, counted, listed)
   end
   return participant
 end
-lib[211] = attempts
+lib[215] = attempts
 end
 do
-local attempts = lib[211]
-local number = lib[195]
-local notes = lib[210]
+local attempts = lib[215]
+local number = lib[199]
+local notes = lib[214]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
@@ -9548,11 +9696,11 @@ function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[212] = participants
+lib[216] = participants
 end
 do
-local notes = lib[210]
-local participants = lib[212]
+local notes = lib[214]
+local participants = lib[216]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
@@ -9619,13 +9767,13 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[213] = coming
+lib[217] = coming
 end
 do
 local record = lib[35]
 local MENTIONS = lib[49]
-local change, publish_state, save_and_announce, stored_reply = lib[190], lib[197], lib[200], lib[203]
-local load_latch = lib[208]
+local change, publish_state, save_and_announce, stored_reply = lib[194], lib[201], lib[204], lib[207]
+local load_latch = lib[212]
 local end_waits = lib[54]
 local id_of = lib[11]
 local remember = lib[45]
@@ -9676,14 +9824,14 @@ function failing.run_once(request, use, act)
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[214] = failing
+lib[218] = failing
 end
 do
-local attempts = lib[211]
-local coming = lib[213]
+local attempts = lib[215]
+local coming = lib[217]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local notes = lib[210]
+local notes = lib[214]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
@@ -9734,14 +9882,14 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[215] = named_rows
-lib[216] = repeat_rows
-lib[217] = snapshot
+lib[219] = named_rows
+lib[220] = repeat_rows
+lib[221] = snapshot
 end
 do
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[51]
-local read_latch = lib[198]
+local read_latch = lib[202]
 local drop_listeners = lib[53]
 local may_delete = lib[61]
 local recall_reply, remember = lib[43], lib[45]
@@ -9772,13 +9920,13 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[213]
-local failing = lib[214]
+local coming = lib[217]
+local failing = lib[218]
 local record = lib[35]
 local MAKES, USES = lib[48], lib[50]
-local change, number, publish_progress, save_and_announce = lib[190], lib[195], lib[196], lib[200]
-local notes = lib[210]
-local participants = lib[212]
+local change, number, publish_progress, save_and_announce = lib[194], lib[199], lib[200], lib[204]
+local notes = lib[214]
+local participants = lib[216]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -9948,11 +10096,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[214]
+local failing = lib[218]
 local record = lib[35]
 local USES = lib[50]
-local publish_progress, save_and_announce = lib[196], lib[200]
-local participants = lib[212]
+local publish_progress, save_and_announce = lib[200], lib[204]
+local participants = lib[216]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -9994,9 +10142,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[213]
-local failing = lib[214]
-local change, save_and_announce = lib[190], lib[200]
+local coming = lib[217]
+local failing = lib[218]
+local change, save_and_announce = lib[194], lib[204]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
     call('HSET', object.meta, 'hold', holder) -- no status shows it, so it is not announced as a change
@@ -10028,9 +10176,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[214]
+local failing = lib[218]
 local MAKES = lib[48]
-local change = lib[190]
+local change = lib[194]
 operation('latch_fail', GROWS, function()
   local request, reason = unpack(ARGV, 1, 2)
   return failing.run_once(request, MAKES, function(object, kind)
@@ -10050,10 +10198,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[214]
+local failing = lib[218]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields = lib[190], lib[191]
+local change, clear_fields = lib[194], lib[195]
 operation('latch_reopen', GROWS, function()
   local request, _, detail = unpack(ARGV, 1, 3) -- `detail` is for the history
   local timeout = whole(2, 'timeout', 0) -- 0 for that of the spec
@@ -10076,14 +10224,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[213]
-local failing = lib[214]
+local coming = lib[217]
+local failing = lib[218]
 local record = lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[190], lib[191],
-  lib[192], lib[195], lib[197], lib[201], lib[202]
-local latch_kind = lib[207]
+local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[194], lib[195],
+  lib[196], lib[199], lib[201], lib[205], lib[206]
+local latch_kind = lib[211]
 local end_waits, listening = lib[54], lib[57]
-local notes = lib[210]
+local notes = lib[214]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -10268,36 +10416,36 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[218] = BARRIER
-lib[219] = add_arrival
-lib[220] = arrival_count
-lib[221] = deadline
-lib[222] = fail_if_overdue
-lib[223] = is_cyclic
-lib[224] = open_if_complete
-lib[225] = progress
-lib[226] = resume_deadline
-lib[227] = set_deadline
-lib[228] = target
+lib[222] = BARRIER
+lib[223] = add_arrival
+lib[224] = arrival_count
+lib[225] = deadline
+lib[226] = fail_if_overdue
+lib[227] = is_cyclic
+lib[228] = open_if_complete
+lib[229] = progress
+lib[230] = resume_deadline
+lib[231] = set_deadline
+lib[232] = target
 end
 do
-local BARRIER = lib[218]
-local define = lib[205]
+local BARRIER = lib[222]
+local define = lib[209]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local attempts = lib[211]
+local attempts = lib[215]
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[218], lib[219], lib[220], lib[221], lib[222], lib[224], lib[225], lib[228]
-local coming = lib[213]
+  lib[222], lib[223], lib[224], lib[225], lib[226], lib[228], lib[229], lib[232]
+local coming = lib[217]
 local MAKES = lib[48]
-local change, number, publish_progress, save_and_announce, stored_reply = lib[190], lib[195], lib[196],
-  lib[200], lib[203]
-local load_latch = lib[208]
-local notes = lib[210]
-local participants = lib[212]
+local change, number, publish_progress, save_and_announce, stored_reply = lib[194], lib[199], lib[200],
+  lib[204], lib[207]
+local load_latch = lib[212]
+local notes = lib[214]
+local participants = lib[216]
 local remember = lib[45]
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
@@ -10371,15 +10519,15 @@ operation('barrier_arrive', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[218],
-  lib[219], lib[221], lib[222], lib[223], lib[224], lib[225]
-local resume_deadline = lib[226]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[222],
+  lib[223], lib[225], lib[226], lib[227], lib[228], lib[229]
+local resume_deadline = lib[230]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[189], lib[193], lib[194], lib[195], lib[196], lib[199]
-local save_and_announce, unregister_waiter = lib[200], lib[204]
-local load_latch = lib[208]
-local participants = lib[212]
+  lib[193], lib[197], lib[198], lib[199], lib[200], lib[203]
+local save_and_announce, unregister_waiter = lib[204], lib[208]
+local load_latch = lib[212]
+local participants = lib[216]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -10447,14 +10595,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[218],
-  lib[220], lib[221], lib[222], lib[223], lib[225], lib[227], lib[228]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[222],
+  lib[224], lib[225], lib[226], lib[227], lib[229], lib[231], lib[232]
 local record = lib[35]
 local USES = lib[50]
-local change, clear_fields, publish_progress, save_and_announce = lib[190], lib[191], lib[196], lib[200]
-local load_latch = lib[208]
-local notes = lib[210]
-local participants = lib[212]
+local change, clear_fields, publish_progress, save_and_announce = lib[194], lib[195], lib[200], lib[204]
+local load_latch = lib[212]
+local notes = lib[214]
+local participants = lib[216]
 local memory_key, remember = lib[40], lib[45]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
@@ -10503,10 +10651,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[218], lib[220], lib[222]
-local save_and_announce = lib[200]
-local load_latch = lib[208]
-local named_rows, repeat_rows, snapshot = lib[215], lib[216], lib[217]
+local BARRIER, arrival_count, fail_if_overdue = lib[222], lib[224], lib[226]
+local save_and_announce = lib[204]
+local load_latch = lib[212]
+local named_rows, repeat_rows, snapshot = lib[219], lib[220], lib[221]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10524,18 +10672,18 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[218]
-local reset = lib[209]
+local BARRIER = lib[222]
+local reset = lib[213]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local attempts = lib[211]
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[218], lib[220], lib[223], lib[227]
-local change, clear_fields, number, store_name = lib[190], lib[191], lib[195], lib[202]
-local import = lib[206]
-local notes = lib[210]
+local attempts = lib[215]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[222], lib[224], lib[227], lib[231]
+local change, clear_fields, number, store_name = lib[194], lib[195], lib[199], lib[206]
+local import = lib[210]
+local notes = lib[214]
 local recall = lib[42]
 local function was_withdrawn(object, arrival)
   local pod_uid = object.state.phase ~= 'Open' and recall(object, 'withdrawn/' .. arrival.id)
@@ -10585,15 +10733,15 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[213]
-local failing = lib[214]
+local coming = lib[217]
+local failing = lib[218]
 local record = lib[35]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
-  lib[190], lib[191], lib[195], lib[196], lib[197], lib[200], lib[201]
-local stored_reply = lib[203]
-local latch_kind, load_latch = lib[207], lib[208]
+  lib[194], lib[195], lib[199], lib[200], lib[201], lib[204], lib[205]
+local stored_reply = lib[207]
+local latch_kind, load_latch = lib[211], lib[212]
 local end_waits = lib[54]
-local participants = lib[212]
+local participants = lib[216]
 local FIELDS = lib[1]
 local remember = lib[45]
 local function deadline()
@@ -10685,17 +10833,17 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[229] = WAITGROUP
-lib[230] = begin_round
-lib[231] = change_counter
-lib[232] = count_repeat
-lib[233] = counter
-lib[234] = end_round
-lib[235] = progress
+lib[233] = WAITGROUP
+lib[234] = begin_round
+lib[235] = change_counter
+lib[236] = count_repeat
+lib[237] = counter
+lib[238] = end_round
+lib[239] = progress
 end
 do
-local WAITGROUP = lib[229]
-local define = lib[205]
+local WAITGROUP = lib[233]
+local define = lib[209]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -10703,9 +10851,9 @@ end
 do
 local record = lib[35]
 local MAKES = lib[48]
-local change, number, store_name = lib[190], lib[195], lib[202]
-local notes = lib[210]
-local begin_round, change_counter, count_repeat, counter = lib[230], lib[231], lib[232], lib[233]
+local change, number, store_name = lib[194], lib[199], lib[206]
+local notes = lib[214]
+local begin_round, change_counter, count_repeat, counter = lib[234], lib[235], lib[236], lib[237]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10742,14 +10890,14 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local attempts = lib[211]
-local coming = lib[213]
+local attempts = lib[215]
+local coming = lib[217]
 local record = lib[35]
 local USES = lib[50]
-local change, number, store_name = lib[190], lib[195], lib[202]
-local notes = lib[210]
-local participants = lib[212]
-local change_counter, count_repeat, counter, end_round = lib[231], lib[232], lib[233], lib[234]
+local change, number, store_name = lib[194], lib[199], lib[206]
+local notes = lib[214]
+local participants = lib[216]
+local change_counter, count_repeat, counter, end_round = lib[235], lib[236], lib[237], lib[238]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -10828,10 +10976,10 @@ end
 do
 local MAKES = lib[48]
 local await_creation, ms_since_opening, number, publish_progress, register_waiter, save_and_announce =
-  lib[189], lib[193], lib[195], lib[196], lib[199], lib[200]
-local unregister_waiter = lib[204]
-local load_latch = lib[208]
-local WAITGROUP, progress = lib[229], lib[235]
+  lib[193], lib[197], lib[199], lib[200], lib[203], lib[204]
+local unregister_waiter = lib[208]
+local load_latch = lib[212]
+local WAITGROUP, progress = lib[233], lib[239]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -10872,9 +11020,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local load_latch = lib[208]
-local named_rows, repeat_rows, snapshot = lib[215], lib[216], lib[217]
-local WAITGROUP, counter = lib[229], lib[233]
+local load_latch = lib[212]
+local named_rows, repeat_rows, snapshot = lib[219], lib[220], lib[221]
+local WAITGROUP, counter = lib[233], lib[237]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10894,17 +11042,17 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[209]
-local WAITGROUP = lib[229]
+local reset = lib[213]
+local WAITGROUP = lib[233]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local attempts = lib[211]
-local change, number, store_name = lib[190], lib[195], lib[202]
-local import = lib[206]
-local WAITGROUP, counter = lib[229], lib[233]
+local attempts = lib[215]
+local change, number, store_name = lib[194], lib[199], lib[206]
+local import = lib[210]
+local WAITGROUP, counter = lib[233], lib[237]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -10935,9 +11083,9 @@ end)
 end
 do
 local broadcast, record = lib[30], lib[35]
-local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[190], lib[191], lib[192],
-  lib[195], lib[197], lib[201]
-local latch_kind = lib[207]
+local change, clear_fields, is_parent, number, publish_state, start_epoch = lib[194], lib[195], lib[196],
+  lib[199], lib[201], lib[205]
+local latch_kind = lib[211]
 local end_waits = lib[54]
 local evaluated_key = lib[22]
 local INHERITED = lib[58]
@@ -11113,28 +11261,28 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[236] = GATE
-lib[237] = change_cluster
-lib[238] = deadline
-lib[239] = fail_if_overdue
-lib[240] = request_evaluation
-lib[241] = set_deadline
-lib[242] = store_verdict
-lib[243] = update_phase
+lib[240] = GATE
+lib[241] = change_cluster
+lib[242] = deadline
+lib[243] = fail_if_overdue
+lib[244] = request_evaluation
+lib[245] = set_deadline
+lib[246] = store_verdict
+lib[247] = update_phase
 end
 do
-local GATE = lib[236]
-local define = lib[205]
+local GATE = lib[240]
+local define = lib[209]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[236], lib[238], lib[239], lib[242]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[240], lib[242], lib[243], lib[246]
 local set = lib[37]
 local USES = lib[50]
-local change, number, publish_progress, save_and_announce = lib[190], lib[195], lib[196], lib[200]
-local load_latch = lib[208]
+local change, number, publish_progress, save_and_announce = lib[194], lib[199], lib[200], lib[204]
+local load_latch = lib[212]
 local evaluated_key = lib[22]
 local EVALUATED_TTL = 5000 -- ms
 local function store_evaluation(object, verdict, fields)
@@ -11178,10 +11326,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[236]
+local GATE = lib[240]
 local announce, set = lib[28], lib[37]
-local save_and_announce = lib[200]
-local load_latch = lib[208]
+local save_and_announce = lib[204]
+local load_latch = lib[212]
 operation('gate_recheck', GROWS, function()
   local epoch, conditions, checks = unpack(ARGV, 1, 3) -- `checks` has the result of each condition, as JSON
   local object = load_latch(GATE)
@@ -11198,10 +11346,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[236], lib[238], lib[239], lib[243]
+local GATE, deadline, fail_if_overdue, update_phase = lib[240], lib[242], lib[243], lib[247]
 local MAKES = lib[48]
-local change, save_and_announce, stored_reply = lib[190], lib[200], lib[203]
-local load_latch = lib[208]
+local change, save_and_announce, stored_reply = lib[194], lib[204], lib[207]
+local load_latch = lib[212]
 local remember = lib[45]
 operation('gate_override', GROWS, function()
   local request, override = unpack(ARGV, 1, 2)
@@ -11230,12 +11378,12 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[236], lib[238], lib[239], lib[240]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[240], lib[242], lib[243], lib[244]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
-  lib[189], lib[193], lib[194], lib[195], lib[196], lib[199]
-local save_and_announce, unregister_waiter = lib[200], lib[204]
-local load_latch = lib[208]
+  lib[193], lib[197], lib[198], lib[199], lib[200], lib[203]
+local save_and_announce, unregister_waiter = lib[204], lib[208]
+local load_latch = lib[212]
 local ONLY_CYCLE = 1 -- the reply has the form of barrier_wait's, but a gate has no cycles
 local CODE_OF_PHASE = {Open = 'open', Failed = 'failed'} -- in any other phase, the wait goes on
 local function keep_waiting(object, request)
@@ -11287,10 +11435,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[236], lib[239]
-local save_and_announce = lib[200]
-local load_latch = lib[208]
-local snapshot = lib[217]
+local GATE, fail_if_overdue = lib[240], lib[243]
+local save_and_announce = lib[204]
+local load_latch = lib[212]
+local snapshot = lib[221]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -11303,15 +11451,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[236]
-local reset = lib[209]
+local GATE = lib[240]
+local reset = lib[213]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[236], lib[241]
-local import = lib[206]
+local GATE, set_deadline = lib[240], lib[245]
+local import = lib[210]
 local function revive(object)
   set_deadline(object)
   return ''
@@ -11321,10 +11469,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[236], lib[237], lib[238]
+local GATE, change_cluster, deadline = lib[240], lib[241], lib[242]
 local keys = lib[51]
-local is_parent, save_and_announce = lib[192], lib[200]
-local load_latch = lib[208]
+local is_parent, save_and_announce = lib[196], lib[204]
+local load_latch = lib[212]
 operation('gate_inherit', FREES, function()
   local object = load_latch(GATE)
   if not object.epoch then
@@ -11404,22 +11552,22 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[218]
-local GATE = lib[236]
+local BARRIER = lib[222]
+local GATE = lib[240]
 local id_of = lib[11]
-local WAITGROUP = lib[229]
+local WAITGROUP = lib[233]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[244] = kind_of_latch
+lib[248] = kind_of_latch
 end
 do
 local announce = lib[28]
 local MENTIONS = lib[49]
-local read_latch, save_and_announce, unregister_waiter = lib[198], lib[200], lib[204]
-local kind_of_latch = lib[244]
-local load_latch = lib[208]
+local read_latch, save_and_announce, unregister_waiter = lib[202], lib[204], lib[208]
+local kind_of_latch = lib[248]
+local load_latch = lib[212]
 local function leave_once(request)
   local object = read_latch()
   unregister_waiter(object, request)
@@ -11442,9 +11590,9 @@ end)
 end
 do
 local MENTIONS = lib[49]
-local save_and_announce = lib[200]
-local kind_of_latch = lib[244]
-local load_latch = lib[208]
+local save_and_announce = lib[204]
+local kind_of_latch = lib[248]
+local load_latch = lib[212]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)
   object.used = true

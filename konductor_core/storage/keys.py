@@ -40,7 +40,8 @@ Namespaces:
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
     konductor:{ns}:awaited                zset    absent object that requests wait for -> until when it
                                                   counts as such; TTL 60 s, kept by heartbeats
-    konductor:{ns}:alive:<uid>            string  the keeper of that pod runs; TTL 15 s
+    konductor:{ns}:alive:<uid>            string  the keeper of that pod runs; TTL 15 s. `released` until the keeper
+                                                  has learnt that its pod has released a lease
     konductor:{ns}:pod:<uid>              string  the installation whose webhook has marked that pod, or whose
                                                   controller has seen it; TTL 24 h
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
@@ -74,7 +75,7 @@ Namespaces:
                                                   TTL 1 min
     konductor:{ns}:listener:<listener>    channel has a subscriber while the waiters of that listener are alive
     konductor:{ns}:nudge                  channel the name of an object that changed, as semaphore/x; or pod/<uid>, if
-                                                  there is news of the request that is parked for a pod
+                                                  there is news of a pod's parked request, or the pod has released
 
 Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<name>:
 
@@ -227,7 +228,8 @@ All kinds:
                                                   did:asked/<uid> keeps for a day the time by which onConflict compares
                                                   a pod, and did:parked/<uid> the hold in whose name the controller has
                                                   asked a mutex with Skip for it. did:told/<uid> records for a week that
-                                                  the pod has learnt of its loss
+                                                  the pod has learnt of its loss. did:early/<uid>/<holder> has for a day
+                                                  the token of the last lease that the pod has itself released
     o:events                              stream  the last 500 or so events: type holder token permits detail
                                                   name slots pod waited result code, and key for events of a key
     o:saved                               stream  of an object with permits: 500 or so events that are not about

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_33d4e0a344"
+NAME: Final = "konductor_1960441cdd"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -101,7 +101,7 @@ end
 -- Returns the other clients that hold a lease of the request's holder alone, one on each line, or nil. They may be
 -- processes that were killed. Only the asking client can tell that, and then asks again with `request.ended`.
 local function predecessors_of(request)
-  if scripts.is_script(request) then
+  if scripts.is_script(request.member) then
     return scripts.rivals_of(request)
   end
   local client = client_of(request.member)
@@ -247,7 +247,7 @@ local function keep_one(request, item)
     if is_new_client then
       record(object, 'joined', request.holder, lease.token, '', request.pod)
     end
-    if scripts.is_script(request) then
+    if scripts.is_script(request.member) then
       scripts.remove_ended(request, lease)
     end
   end

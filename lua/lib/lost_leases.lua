@@ -12,19 +12,22 @@
 -- A *hold* is a lease that outlasts its pods, until a Job has ended or a barrier has opened.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
+--@import binding: binding
+--@import early_releases: early_releases
 --@import grace: keep_spare
 --@import guests: pod_fields
 --@import hold_records: hold_records
 --@import journal: save, set, wake
 --@import keys: MAKES
 --@import leases: add_lease, moment_after, set_permits
---@import member_lists: MEMBER, MEMBERS_LIMIT, client_of, member_name
+--@import member_lists: MEMBER, MEMBERS_LIMIT, client_of, is_pod_or_host, member_name, uid_of
 --@import membership: membership
 --@import names: lease_key, split_id
 --@import permits: drop_lease, object_named
 --@import records: FIELDS, records
 --@import requests: leave_queue
 --@import retries: recall
+--@import scripts: scripts
 --@export lost_leases
 
 local lost_leases = {}
@@ -47,9 +50,11 @@ end
 
 -- True if a tombstone shows that a member, or its whole client, has left the lease while the object was missing.
 local function has_left(object, lease, member)
-  local granted_at = tonumber(lease.since)
-  return membership.left_at(object, lease.holder, member) >= granted_at
-    or membership.left_at(object, lease.holder, client_of(member)) >= granted_at
+  local holder, granted_at, uid = lease.holder, tonumber(lease.since), uid_of(member)
+  return membership.left_at(object, holder, member) >= granted_at
+    or membership.left_at(object, holder, client_of(member)) >= granted_at
+    or (scripts.is_script(member) and membership.left_at(object, holder, scripts.all_of(uid)) >= granted_at)
+    or (is_pod_or_host(member) and early_releases.covers(object, holder, uid, lease.token))
 end
 
 -- Returns the members of a shared lease that have not left it. Those that the call has no steps left to check stay.
@@ -164,8 +169,20 @@ local function belongs_to(new_object, lease)
   return object_id == new_object.id
 end
 
+-- Gives an object a bound lease in place of the present lease of its holder, which may be older and have an expiry. If
+-- that is the same lease and is shared, as with a script of the pod, it stays: the script's unlock must end only its
+-- own share.
+local function put_bound(object, lease)
+  local present = call('ZSCORE', object.leases, lease.holder) and membership.read(object, lease.holder)
+  if present and present.token == lease.token and not present.only_client then
+    binding.bind(present, member_name(lease.pod, lease.uid), tonumber(lease.grace), lease.installation)
+  else
+    drop_lease(object, lease.holder)
+    lost_leases.bring_back(object, lease)
+  end
+end
+
 -- Gives an object that was just created, or its keys, the bound leases of running pods, before it serves its waiters.
--- Each replaces the present lease of its holder, which may be older and have an expiry.
 function lost_leases.bring_back_bound(new_object, leases)
   local is_rate_limit = new_object.window
   if not leases or is_rate_limit then
@@ -176,8 +193,7 @@ function lost_leases.bring_back_bound(new_object, leases)
     if belongs_to(new_object, lease) then
       local object = object_named(lease.object, MAKES) -- creates a missing key
       if lost_leases.is_in_use(object, lease) then
-        drop_lease(object, lease.holder)
-        lost_leases.bring_back(object, lease)
+        put_bound(object, lease)
         set(object, 'token', text(object.token))
         object.changed = true
       end

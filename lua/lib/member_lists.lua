@@ -3,6 +3,7 @@
 -- hash, so that it ends with the hash, whichever release of Konductor ends that.
 
 --@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, is_pod, member_name, read_members, read_whole
+--@export is_pod_or_host, uid_of
 
 local MEMBER = 'member ' -- the beginning of such a field
 local MEMBERS_LIMIT = 1000
@@ -32,6 +33,16 @@ local function client_of(member)
     return member
   end
   return before_id .. after_id
+end
+
+-- Returns the uid in the name of a member, or '' outside pods.
+local function uid_of(member)
+  return string.match(member, '^%S*')
+end
+
+-- True if a member is a pod or host as a whole, and not one of its scripts or clients.
+local function is_pod_or_host(member)
+  return string.match(member, '^%S* %S*  ') ~= nil
 end
 
 -- Returns all fields and values of a lease or request. Fails if it is something much larger.

@@ -22,7 +22,7 @@
 --@import acquires: acquires
 --@import grace: keep_spare, prolong_spare, read_pulse
 --@import leases: moment_after, set_expiry
---@import member_lists: MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members
+--@import member_lists: MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, uid_of
 --@import names: lease_key, spare_key
 --@import permits: return_lease
 --@import retries: recall, remember
@@ -401,11 +401,6 @@ local function candidates_of_pod(lease, uid)
     return listed
   end
   return read_members(lease.key)
-end
-
--- Returns the uid in the name of a client, or '' outside pods.
-local function uid_of(client)
-  return string.match(client, '^%S*')
 end
 
 -- Removes the clients of a pod from a shared lease. Returns whether the lease lives on, and whether it had any of them.

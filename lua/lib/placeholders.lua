@@ -9,6 +9,7 @@
 -- A *slot* is a permit with a name, such as that of a test database.
 -- A call has a budget of *steps*, so that no loop blocks Redis: `may_go_on` takes one, and is false if none is left.
 
+--@import early_releases: early_releases
 --@import journal: save, set
 --@import keys: MAKES
 --@import lost_leases: lost_leases
@@ -36,16 +37,16 @@ local function pods_of(object, holder)
   return lease and membership.pods(lease) or {}
 end
 
--- True if the pod of a placeholder has a lease of the object, its own or that placeholder. `pods_by_lease` caches the
--- results of `pods_of`, because a thousand pods may share one lease.
-local function has_lease(object, placeholder, pods_by_lease)
+-- True if the pod of a placeholder has a lease of the object, its own or that placeholder, or has released its lease.
+-- `pods_by_lease` caches the results of `pods_of`, because a thousand pods may share one lease.
+local function is_needless(object, placeholder, pods_by_lease)
   if call('ZSCORE', object.leases, placeholder.holder) then
     return true
   end
   for holder in string.gmatch(placeholder.names, '[^\n]+') do
     local lease_id = object.id .. '\n' .. holder
     pods_by_lease[lease_id] = pods_by_lease[lease_id] or pods_of(object, holder)
-    if pods_by_lease[lease_id][placeholder.uid] then
+    if pods_by_lease[lease_id][placeholder.uid] or early_releases.covers(object, holder, placeholder.uid, '0') then
       return true
     end
   end
@@ -76,7 +77,7 @@ function placeholders.add_missing(opened_object, list)
       break
     end
     local object = object_named(placeholder.object, MAKES) -- creates a missing key
-    if not has_lease(object, placeholder, pods_by_lease) then
+    if not is_needless(object, placeholder, pods_by_lease) then
       add(object, placeholder)
       count = count + 1
     end

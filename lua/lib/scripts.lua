@@ -20,9 +20,14 @@ local function has_line(lines, line)
   return string.find('\n' .. lines .. '\n', '\n' .. line .. '\n', 1, true) ~= nil
 end
 
--- True if a request is that of a script.
-function scripts.is_script(request)
-  return string.match(request.member, SCRIPT) ~= nil
+-- True if a member is a script.
+function scripts.is_script(member)
+  return string.match(member, SCRIPT) ~= nil
+end
+
+-- Returns the name under which a release notes that all scripts of a pod have left, or with the uid '' of all hosts.
+function scripts.all_of(uid)
+  return uid .. ' scripts'
 end
 
 -- Returns the names of the other scripts of the request's pod, or outside pods of its host, that hold a lease.

@@ -295,6 +295,8 @@ def test_koncli_as_a_containers_own_command_is_not_refused_and_refuses_nobody(po
         assert own_command("other:1") == 0
         assert pod.shell("koncli mutex lock m || exit").code == 4
         pod.ok("mutex", "unlock", "m", KONDUCTOR_LOCAL_CONTAINER="other:1")
+        assert [member.client for member in holders(pod)[0].members] == [""]
+        pod.ok("mutex", "unlock", "m", "--holder", "web-0")
         assert holders(pod) == ()
 
 

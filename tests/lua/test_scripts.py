@@ -7,6 +7,7 @@ import pytest
 from konductor_core.flows.acquisition import binding, permits
 from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
 from tests.lua.bench import Request
 
@@ -41,7 +42,7 @@ class Script:
     def release(self, named):
         """Make one call to release for the scripts in `named`. Return its code, and the scripts that it names."""
         call = permits.release_call(self.bench.keys(), "web-0")
-        call.args += ("", "", "", "", named)
+        call.args += ("", "own", "", "", member_name(POD), named)
         code, _, *keepers = self.bench.run(call)
         return code, *keepers
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.acquisition.permits import reliable_until, renew
+from konductor_core.flows.acquisition.permits import ReleasedByPod, reliable_until, renew
 from konductor_core.flows.protocol.objects import absent
 from konductor_core.flows.protocol.steps import Call, Clock, Flow, Receive, Sleep
 from konductor_core.storage.functions import FUNCTIONS
@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ENDED",
+    "RELEASED_BY_POD",
     "Watchdog",
+    "end_reason",
     "expiry_reason",
     "first_renewal",
     "keep_renewed",
@@ -41,6 +43,8 @@ __all__ = [
 LOST: Final = FUNCTIONS["permit_lost"]
 ENDED: Final = "Redis says that it has ended or was given to another"
 """The reason of a loss, if Redis does not know the lease any more."""
+RELEASED_BY_POD: Final = "its pod has released it"
+"""The reason in place of `ENDED` if the lease is of a pod's annotations, and a container of that pod has ended it."""
 RETRY: Final = 0.5
 """Seconds between tries to renew while Redis does not answer."""
 SHORTEST_TRY: Final = 1.0
@@ -137,8 +141,8 @@ def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False
             renewed = yield from _renewal(
                 lease, now, SHORTEST_TRY if confirmation else try_timeout(lease.ttl_ms), confirmation
             )
-        except LeaseLost:
-            return ENDED
+        except LeaseLost as error:
+            return end_reason(error)
         except KonductorError as error:
             # `failure` is the error of the previous renewal. The first error is retried at once, because only the
             # connection may have died.
@@ -157,6 +161,11 @@ def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False
 def _until_renewal(lease: LeaseState, now: float) -> float:
     """Return the seconds until only two thirds of a lease's TTL are left."""
     return max(0.0, lease.deadline - now - lease.ttl_ms / 1500)  # `/ 1500`: two thirds, and ms to seconds
+
+
+def end_reason(error: LeaseLost) -> str:
+    """Return why a lease is gone whose renewal has raised `error`."""
+    return RELEASED_BY_POD if isinstance(error, ReleasedByPod) else ENDED
 
 
 def expiry_reason(lease: LeaseState, early: float = 0.0) -> str:

@@ -16,9 +16,10 @@ a whole Job or pipeline run.
 
 import math
 import os
+import shlex
 from contextlib import suppress
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast
 
 from konductor_core.errors import (
     InvalidInput,
@@ -31,7 +32,7 @@ from konductor_core.flows.acquisition.refusals import evicted, exceeded, refusal
 from konductor_core.flows.acquisition.requests import AcquireReply, AcquireRequest
 from konductor_core.flows.protocol.named_fields import to_record
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.script_calls import call_for_script
+from konductor_core.flows.protocol.script_calls import KeptByOthers, call_for_script
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
@@ -56,12 +57,13 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption
-from konductor_core.values.members import MEMBERS_LIMIT, Sharing
+from konductor_core.values.members import MEMBERS_LIMIT, Sharing, member_name
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
     from konductor_core.settings.scripts import Script
     from konductor_core.storage.keys import ObjectKeys
+    from konductor_core.values.process import Owner
     from konductor_core.values.results import Result
 
 __all__ = [
@@ -69,6 +71,8 @@ __all__ = [
     "AcquireRequest",
     "LeaseState",
     "Released",
+    "ReleasedByPod",
+    "Releaser",
     "acquire",
     "leave_call",
     "refusal",
@@ -123,6 +127,10 @@ def reliable_until(since: float, left_ms: int) -> float:
     """
     spare_ms = 1 + 2 * min(left_ms * SLEW, LARGEST_SLEW_MS)
     return since + (left_ms - spare_ms) / 1000
+
+
+class ReleasedByPod(LeaseLost):
+    """A container of the pod has released the lease of an annotation, which the pod's sidecar was to renew."""
 
 
 class LeaseState:
@@ -500,6 +508,8 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
         raise absent(keys)
     if code == Code.REFUSED:
         raise exceeded(keys.id, holder, int(left))
+    if code == Code.RELEASED:
+        raise ReleasedByPod(f"{keys.id} is not held by {holder}: its pod has released it")
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
     lease = LeaseState(keys, holder, permits, int(current), left, since=answer.sent)
@@ -609,6 +619,17 @@ def released(answer: Answer) -> Released:
     return _RELEASED[answer.reply[0]]
 
 
+class Releaser(NamedTuple):
+    """Who releases by a holder's name. That decides which shares of the lease end: see `lua/lib/own_shares.lua`."""
+
+    owner: Owner
+    """The caller's pod."""
+    scope: Literal["", "own", "retry", "share"] = ""
+    """Empty for the whole lease. With `own` and `retry`, only the pod's shares if it has any. With `share`, always."""
+    script: Script | None = None
+    """The script that has called koncli under a default holder."""
+
+
 def release(
     keys: ObjectKeys,
     holder: str,
@@ -617,22 +638,25 @@ def release(
     *,
     detail: str = "",
     member: str | None = None,
-    script: Script | None = None,
+    by: Releaser | None = None,
 ) -> Flow[Released]:
-    """Release the holder's lease, and return the state in which it was.
+    """Release the holder's lease, or the share of a `member`, and return the state in which it was.
 
-    A `script` releases for all members, but within `koncli exec` only for the script that shares the lease, if any.
-    Raises `NotFound`, `Unavailable`, `KeptByScript`.
+    Pass `by` in place of a `member`. Raises `NotFound`, `Unavailable`, and with `by` also `KeptByOthers`.
     """
 
-    def call(scripts: str | None = None) -> Call:
-        made = release_call(keys, holder, token, event, detail=detail, member=member)
-        if script and scripts is not None:
-            leaving = scripts.partition("\n")[0] if script.is_within_exec else ""
-            made.args += (leaving, "", "", "", scripts)  # with no scope, result or exit code
-        return made
+    def call(*scripts: str) -> Call:
+        release = release_call(keys, holder, token, event, detail=detail, member=member)
+        if by:
+            release.args += ("", by.scope, "", "", member_name(by.owner), *scripts)  # no member, result or exit code
+        return release
 
-    answer = yield from call_for_script(script, call, keys.id, holder)
+    answer = yield from call_for_script(by.script if by else None, call, keys.id, holder)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
+    if answer.reply[0] == Code.REFUSED:
+        raise KeptByOthers(
+            f"{keys.id} stays held by {holder}: the caller has no share of it, and the pod or a program may need it",
+            hint=f"to release it for them too, add --holder {shlex.quote(holder)}",
+        )
     return released(answer)

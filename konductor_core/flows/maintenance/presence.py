@@ -19,9 +19,10 @@ NOTICE: Final = 0.2
 """Seconds that the controller gets to note a deletion, of which it learns at the same moment as the kubelet."""
 
 
-def show(namespace: str, uid: str) -> Flow[None]:
-    """Note that the keeper of a pod runs."""
-    yield Command(("SET", layout.alive(namespace, uid), "1", "PX", PRESENCE_TTL))
+def show(namespace: str, uid: str) -> Flow[bool]:
+    """Note that the keeper of a pod runs. Return whether the pod has released a lease since the last such note."""
+    previous = yield Command(("SET", layout.alive(namespace, uid), "1", "PX", PRESENCE_TTL, "GET"))
+    return bool(previous == "released")  # `lua/lib/early_releases.lua` writes that
 
 
 def leave(namespace: str, uid: str) -> Flow[None]:

@@ -11,7 +11,7 @@ from konductor_core.storage.reply_codes import Code
 if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
 
-__all__ = ["abandon", "lease_of", "reclaim", "waiter_uid"]
+__all__ = ["abandon", "lease_of", "reclaim", "released_token", "waiter_uid"]
 
 RECLAIM: Final = FUNCTIONS["permit_reclaim"]
 CANCEL: Final = FUNCTIONS["permit_cancel"]
@@ -22,6 +22,13 @@ def lease_of(keys: ObjectKeys, holder: str) -> Flow[tuple[int, int] | None]:
     """Return the token of a holder's lease and its start in ms, or None if it has none that lives."""
     token, since = yield Command(("HMGET", f"{keys.meta}:lease:{holder}", "token", "since"))
     return (int(token), int(since)) if token else None
+
+
+@reads
+def released_token(keys: ObjectKeys, holder: str, uid: str) -> Flow[int]:
+    """Return the token up to which a pod has itself released its leases under a holder name, or 0 if it has not."""
+    token = yield Command(("GET", f"{keys.meta}:did:early/{uid}/{holder}"))
+    return int(token or 0)
 
 
 def reclaim(keys: ObjectKeys, holder: str, token: int, uid: str) -> Flow[bool]:

@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from konductor_core.flows.protocol.steps import Answer, Call, Flow
     from konductor_core.settings.scripts import Script
 
-__all__ = ["KeptByScript", "call_for_script"]
+__all__ = ["KeptByOthers", "call_for_script"]
 
 
-class KeptByScript(NotHolder):
-    """Another script of the same container or host has acquired the lease, and may still work."""
+class KeptByOthers(NotHolder):
+    """Another party may still work under the same holder name: a script, the pod's app, or `koncli exec`."""
 
 
 def call_for_script(script: Script | None, call: Callable[..., Call], what: str, holder: str) -> Flow[Answer]:
-    """Make a call that ends a holder's lease of the object `what`. Raises `KeptByScript`.
+    """Make a call that ends a holder's lease of the object `what`. Raises `KeptByOthers`.
 
     `call` gets the Redis Function's last argument, `scripts`, or without a `script` no argument.
     """
@@ -39,7 +39,7 @@ def call_for_script(script: Script | None, call: Callable[..., Call], what: str,
         named = answer.reply[2]
         for client in named.split("\n"):
             if keeper := script.describe_keeper(client):
-                raise KeptByScript(
+                raise KeptByOthers(
                     f"{what} stays held by {holder}: it was acquired by {keeper}",
                     hint=f"if its work has ended, add --holder {shlex.quote(holder)}",
                 )

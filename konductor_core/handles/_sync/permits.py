@@ -279,7 +279,8 @@ class PermitHandle(Handle):
 
         The default holder is the client's, else this pod or process. If that has no lease, this releases the newest
         lease that the calling thread or task has acquired through this handle. If there is none, it logs a warning.
-        Raises `NotFound`.
+        In a pod that has the lock from an annotation, the pod runs on without it. Without a `holder` or `token`, other
+        pods then keep their shares. Raises `NotFound`.
 
         After `Unavailable`, the release goes on in the background as in `Lease.release`, but only if the call can
         have meant no other lease than that of the caller. A call that names a `holder` is not retried.
@@ -369,7 +370,9 @@ class PermitHandle(Handle):
                 ended_token = 0  # the call is for a lease that this client does not have
             # Before the call, which may grant the lock to a rival, and after it, for acquires that joined meanwhile.
             covered = shares.end(ended_token, spared=spared)
-            flow = flows.permits.release(keys, name, token, member=self._caller.member, script=self._caller.script)
+            is_named = holder is not None or token is not None or bool(covered)
+            releaser = self._caller.releaser(is_named=is_named)
+            flow = flows.permits.release(keys, name, token, member=self._caller.member, by=releaser)
             outcome = self._driver.run(flow)
             shares.end(ended_token, spared=spared)
             shares.forget(covered)
