@@ -21,7 +21,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from koncli.output.formats import message
 from konductor_core.errors import KonductorError, LeaseLost, NotFound
 from konductor_core.flows.acquisition import binding
-from konductor_core.flows.acquisition.leases import ENDED, lost_detail
+from konductor_core.flows.acquisition.leases import ENDED, RELEASED_BY_POD, lost_detail
+from konductor_core.flows.acquisition.permits import ReleasedByPod
 from konductor_core.flows.maintenance import presence
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import LEASED, leased_object
@@ -157,7 +158,8 @@ class PodLeases:
             # Until the init containers have succeeded, poll the volume often, so that the release follows at once.
             return IDLE_INTERVAL if self._is_release_due else hand_over.LOOK_INTERVAL
         if self.takes_offers and not any(held.grant.shown for held in self.held):  # the app waits for the hand-over
-            return hand_over.LOOK_INTERVAL
+            has_released = any(entry.state == RELEASED for entry in self.entries)
+            return IDLE_INTERVAL if has_released else hand_over.LOOK_INTERVAL
         shortest_interval = min(
             (entry.lease.ttl_ms / 12_000 for entry in self.held if entry.lease.ttl_ms), default=MAX_INTERVAL
         )
@@ -200,7 +202,7 @@ class PodLeases:
                 held.state = RELEASED  # Redis has ended it, and no running app relies on it
                 self.entries.remove(held)
             self.volume.show_state(grant, HELD)
-            self._keep(grant, self._confirm(grant))
+            self._confirm(grant)
         self.save()
         if grants:
             self._announce()
@@ -213,8 +215,10 @@ class PodLeases:
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
         # Confirming a lease renews it. A lease that its container renews must still expire if that container hangs.
-        seconds_left = self._confirm(grant) if grant.renewing else grant.seconds_left()
-        self._keep(grant, seconds_left)
+        if grant.renewing:
+            self._confirm(grant)
+        else:
+            self._keep(grant, grant.seconds_left())
 
     def _keep(self, grant: Grant, seconds_left: float) -> None:
         """Take over a lease that ends in `seconds_left`. Renew it from now on, unless its container does that."""
@@ -239,19 +243,22 @@ class PodLeases:
         renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
         return in_time(CALL_TIMEOUT, partial(renew, ends_with_pod=grant.shown))
 
-    def _confirm(self, grant: Grant) -> float:
-        """Renew a lease, and return the seconds until it expires; 0 if it is lost.
+    def _confirm(self, grant: Grant) -> None:
+        """Renew a lease and take it over, unless the pod has released it.
 
         If Redis does not answer, the expiry in the volume counts.
         """
         try:
-            renewed = self._renew(grant)
+            seconds_left = (self._renew(grant)).expires_in
+        except ReleasedByPod:
+            self._note_released(grant)
+            return
         except LeaseLost:
-            return 0.0
+            seconds_left = 0.0
         except (KonductorError, TimeoutError) as error:
             message(f"{grant.object}: {str(error) or 'no answer in time'}; trying again until the lease ends")
-            return grant.seconds_left()
-        return renewed.expires_in
+            seconds_left = grant.seconds_left()
+        self._keep(grant, seconds_left)
 
     # ---- while leases are held
 
@@ -309,12 +316,19 @@ class PodLeases:
             self.release_all(CALL_TIMEOUT)
 
     def _show_presence(self) -> None:
-        """Tell Redis that the keeper runs, so that the controller keeps the leases after a forced deletion."""
+        """Tell Redis that the keeper runs, so that the controller keeps the leases after a forced deletion.
+
+        If Redis answers that the pod has released a lease, find out which.
+        """
         for namespace in {self.client_for(entry.grant.ref).namespace for entry in self.held if self._pod_uid}:
             if namespace not in self._presence_ms or boot_ms() - self._presence_ms[namespace] >= PRESENCE_EVERY:
                 self._presence_ms[namespace] = boot_ms()
                 with suppress(KonductorError, TimeoutError):
-                    in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(namespace, self._pod_uid)))
+                    flow = presence.show(namespace, self._pod_uid)
+                    if in_time(CALL_TIMEOUT, partial(self.k.driver.run, flow)):
+                        for held in self.held:
+                            if held.grant.shown:
+                                self._renew_now(held)
 
     def _in_each_namespace(self, flow: Callable[[str, str], Flow[object]]) -> list[partial[Any]]:
         """Return a call of `flow(namespace, pod_uid)` for each namespace where the keeper has shown that it runs."""
@@ -325,6 +339,10 @@ class PodLeases:
         if boot_ms() - held.checked_ms < HEARTBEAT:
             return
         held.checked_ms = boot_ms()
+        self._renew_now(held)
+
+    def _renew_now(self, held: HeldLease) -> None:
+        """Renew a lease to find out whether it has ended. Does nothing if Redis does not answer."""
         with suppress(KonductorError, TimeoutError):
             try:
                 in_time(CALL_TIMEOUT, held.lease.renew)
@@ -348,6 +366,11 @@ class PodLeases:
         if held.state != HELD or self._is_release_due:  # no container relies on the lease any more
             return
         reason = lease.reason or ENDED
+        if reason == RELEASED_BY_POD:
+            held.state = RELEASED
+            self._note_released(held.grant)
+            self.save()
+            return
         is_certain = reason == ENDED or self.is_loss_final  # with `ENDED`, Redis itself has said that the lease is gone
         state = LOST if is_certain else UNKNOWN
         # Write the state before listing the loss. A check in another thread may settle a listed loss at once, and
@@ -361,6 +384,11 @@ class PodLeases:
             self._on_lost(held.grant, reason)
         else:
             message(f"{held.grant.object}: the lease of {held.grant.holder} is in doubt until Redis answers: {reason}")
+
+    def _note_released(self, grant: Grant) -> None:
+        """Show that a container of the pod has released a lease with koncli or the library."""
+        self._show_state(grant, RELEASED)
+        message(f"{grant.object}: released by the pod, which runs on without it")
 
     def _show_state(self, grant: Grant, state: str) -> None:
         if grant.shown:
@@ -387,7 +415,7 @@ class PodLeases:
         self._show_state(grant, state)
 
     def _resume(self, grant: Grant, reason: str) -> bool:
-        """Keep a lost lease again if Redis still has it, and return whether it does.
+        """Keep a lost lease again if Redis still has it. Return whether it does, or the pod has released the lease.
 
         If Redis still has a lease after an outage, no other holder has had it, and the app may still run. If `on_lost`
         has signalled the app, the loss is reported nevertheless.
@@ -401,6 +429,11 @@ class PodLeases:
         handle = self._handle(grant.object)
         try:
             renewed = self._renew(grant)
+        except ReleasedByPod:
+            self._end_doubt(grant, RELEASED)
+            self._unreported.remove((grant, reason))
+            self.save()
+            return True
         except (LeaseLost, NotFound) as error:
             if isinstance(error, NotFound) and grant.shown:
                 raise
