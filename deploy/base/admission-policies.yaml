@@ -133,11 +133,12 @@ spec:
         && object.metadata.annotations.all(name, name == 'arrival.konductor.io/stopped'
         || (name.startsWith('grant.konductor.io/') && variables.getsGrants)
         || (name == 'grant.konductor.io/released' && variables.releasesWhenReady)
+        || name.startsWith('grant.konductor.io/released-')
         || oldObject.metadata.annotations[?name] == optional.of(object.metadata.annotations[name])))
       message: >-
-        The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it may delete,
-        those of grant.konductor.io, of a pod without a sidecar that waits behind its scheduling gate, and
-        grant.konductor.io/released, of a pod with konductor.io/early-release=ready.
+        The controller may change no annotation but arrival.konductor.io/stopped and grant.konductor.io/released-*, of
+        a pod that it may delete, those of grant.konductor.io, of a pod without a sidecar that waits behind its
+        scheduling gate, and grant.konductor.io/released, of a pod with konductor.io/early-release=ready.
     - expression: >-
         request.operation == 'DELETE' ||
         oldObject.spec.?schedulingGates.orValue([]).all(gate, gate.name.startsWith('konductor.io/')

@@ -62,8 +62,8 @@ class RedisFollower:
         async for key in self._store.nudges():
             if key is None:  # the subscription has begun, or begun again, so messages may have been missed
                 await self._catch_up()
-            elif key.kind == "Pod":  # news, such as a grant, of the permits that we have requested for a gated pod
-                self._pods.scheduling_gates.permits.hear(key.namespace, key.name)
+            elif key.kind == "Pod":  # its name is the pod's UID
+                self._pods.hear(key.namespace, key.name)
             else:
                 self._metrics.nudges.inc()
                 # If the namespace has a long backlog, an object without a resource is left for the next sweep.

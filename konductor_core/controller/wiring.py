@@ -116,7 +116,7 @@ class Wiring:
             api,
             store,
             self.error_reporter,
-            has_lost=self.pods.lost_leases.has_lost,
+            is_gone=self.pods.lost_leases.is_gone,
             has_ended=self.pods.lost_leases.has_ended,
             statuses=self.statuses,
         )

@@ -19,11 +19,14 @@ __all__ = [
     "GRANT_PREFIX",
     "RELEASED",
     "BoundLease",
+    "EarlyRelease",
     "file_name",
     "grant_annotation",
     "grant_annotations",
     "grant_folder",
     "read_grants",
+    "read_release",
+    "release_annotations",
 ]
 
 GRANT_PREFIX: Final = f"grant.{GROUP}/"
@@ -44,6 +47,15 @@ class BoundLease(NamedTuple):
     since_ms: int
     """The time of the grant."""
     slots: tuple[str, ...]
+
+
+class EarlyRelease(NamedTuple):
+    """The release of an annotation's lock by a container of the pod, as with `koncli mutex unlock`."""
+
+    token: int
+    """The pod has released its leases of that lock up to this token."""
+    restarts: int
+    """The `restartCount` of the pod's acquire container then. After a further start, the pod has the lock again."""
 
 
 def file_name(target: str) -> str:
@@ -73,7 +85,7 @@ def grant_folder(ref: ObjectRef) -> str:
 
 
 def grant_annotation(field: str, index: int) -> str:
-    """Return the annotation for the `token`, `since` or `slot` of a pod's acquire: `token`, then `token-2`."""
+    """Return the annotation for a field such as `token` of a pod's acquire: `token`, then `token-2`."""
     return f"{GRANT_PREFIX}{field}-{index + 1}" if index else f"{GRANT_PREFIX}{field}"
 
 
@@ -101,3 +113,21 @@ def read_grants(annotations: Mapping[str, str], count: int) -> tuple[BoundLease,
         slots = annotations.get(grant_annotation("slot", index), "").split()
         leases.append(BoundLease(token, since_ms, tuple(slots)))
     return tuple(leases)
+
+
+def release_annotations(release: EarlyRelease, index: int) -> dict[str, str]:
+    """Return the annotations that record the release of a pod's acquire."""
+    return {
+        grant_annotation("released-token", index): str(release.token),
+        grant_annotation("released-restarts", index): str(release.restarts),
+    }
+
+
+def read_release(annotations: Mapping[str, str], index: int) -> EarlyRelease | None:
+    """Return the recorded release of a pod's acquire, or None if there is none or a user has garbled it."""
+    try:
+        token = int(annotations[grant_annotation("released-token", index)])
+        restarts = int(annotations[grant_annotation("released-restarts", index)])
+    except KeyError, ValueError:
+        return None
+    return EarlyRelease(token, restarts)

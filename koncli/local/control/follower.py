@@ -54,7 +54,7 @@ class ObjectFollower:
                     for namespace in self._store.namespaces:
                         self._queue.add(ObjectRef("Namespace", namespace, ""))
                 elif ref.kind == "Pod":
-                    self._pods.scheduling_gates.permits.hear(ref.namespace, ref.name)
+                    self._pods.hear(ref.namespace, ref.name)
                 else:
                     self._queue.add(ref.parent)
 

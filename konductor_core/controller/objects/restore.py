@@ -303,7 +303,10 @@ class NamespaceRestorer:
         """Return a status without the holders whose pods have recorded their release since it was written."""
         for holder in status.get("holders") or []:
             pod = self._cache.pod(ObjectRef("Pod", holder.get("namespace") or ref.namespace, holder.get("pod", "")))
-            if pod and pod.records_release(ref, holder.get("uid", ""), holder.get("token", 0)):
+            uid, token = holder.get("uid", ""), holder.get("token", 0)
+            if pod is None or pod.uid != uid:
+                continue
+            if pod.records_release(ref, uid, token) or pod.released_token(ref) == token:
                 others = [other for other in status["holders"] if other is not holder]
                 status = {**status, "holders": others, "holdersTotal": status.get("holdersTotal", 1) - 1}
         return status

@@ -100,7 +100,7 @@ class UnlistedHolderGuard:
         store: RedisStore,
         error_reporter: ErrorReporter,
         *,
-        has_lost: Callable[[str, ObjectRef], bool],
+        is_gone: Callable[[str, ObjectRef], bool],
         has_ended: Callable[[str, ObjectRef], bool],
         statuses: StatusWriter,
     ) -> None:
@@ -108,8 +108,8 @@ class UnlistedHolderGuard:
         self._api = api
         self._store = store
         self._error_reporter = error_reporter
-        self._has_lost = has_lost
-        """Returns whether the pod with a UID is known to have lost its lease of an object."""
+        self._is_gone = is_gone
+        """Returns whether the pod with a UID is known to have lost or released its lease of an object."""
         self._has_ended = has_ended
         """Returns whether the pod with a UID is known to have had a lease of an object, and to have it no longer."""
         self._statuses = statuses
@@ -127,7 +127,7 @@ class UnlistedHolderGuard:
             for acquire, lock in zip(pod.requested.acquires, pod.acquires, strict=True):
                 # A pod that has not started acquires again when its lease has ended.
                 has_released = works_under_leases(pod) and self._has_ended(pod.uid, lock)
-                if not has_released and not self._has_lost(pod.uid, lock):
+                if not has_released and not self._is_gone(pod.uid, lock):
                     holders[lock.parent].append(PossibleHolder(pod, lock, acquire.permits))
         return holders
 

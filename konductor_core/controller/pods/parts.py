@@ -19,6 +19,7 @@ from konductor_core.controller.pods.holding.lease_guard import LeaseGuard
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
 from konductor_core.controller.pods.holding.named_keys import KeyRenewer
 from konductor_core.controller.pods.holding.pulse import ControllerHeartbeat
+from konductor_core.controller.pods.releasing.early_releases import EarlyReleaseRecorder
 from konductor_core.controller.pods.releasing.ready_pods import ReadinessRecorder
 from konductor_core.controller.pods.releasing.reclaim import LeaseReclaimer
 from konductor_core.controller.pods.reporting.obstacles.reports import ObstacleReporter
@@ -82,9 +83,10 @@ class PodParts:
         self.history = HistoryReader(store)
         self.heartbeat = ControllerHeartbeat(cache, store)
         self.holder_stopper = HolderStopper(cache, api, recorder)
-        self.lost_leases = LostLeaseHandler(cache, self.holder_stopper, recorder, self.nodes)
+        self.early_releases = EarlyReleaseRecorder(cache, api, store)
+        self.lost_leases = LostLeaseHandler(cache, self.holder_stopper, recorder, self.nodes, self.early_releases)
         self.history.event_handlers.append(self.lost_leases.hear)
-        self.bound_leases = BoundLeaseRestorer(cache, self.lost_leases.has_lost)
+        self.bound_leases = BoundLeaseRestorer(cache, self.lost_leases.is_gone)
         self.attempt_cache = AttemptCache(cache, api, store.system, is_redis_down)
         self.state_reader = ObservedStateReader(
             cache, api, store, self.attempt_cache.pods_of, gate_kinds, is_down=is_redis_down
@@ -141,6 +143,7 @@ class PodParts:
             self.holder_stopper,
             self.unstarted_holders,
             # Releases and arrivals:
+            self.early_releases,
             self.reclaim,
             self.arrivals,
             # Reports about pods:
@@ -162,7 +165,13 @@ class PodParts:
         if status is None:
             self.history.forget(ref)
 
+    def hear(self, namespace: str, uid: str) -> None:
+        """Check a pod of which Redis has news: a grant or refusal of its request, or its own release."""
+        self.scheduling_gates.permits.hear(namespace, uid)
+        self.early_releases.hear(uid)
+
     def catch_up(self) -> None:
         """Check the requests and leases of pods, because messages from Redis may have been missed."""
         self.scheduling_gates.permits.look_at_all()
+        self.early_releases.check_all()
         self.lease_audit.compare_bound()

@@ -15,7 +15,7 @@ from konductor_core.check.commands import unseen
 from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER, STOPPED
-from konductor_core.pods.grants import BoundLease, read_grants
+from konductor_core.pods.grants import BoundLease, EarlyRelease, read_grants, read_release
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning
@@ -82,6 +82,8 @@ class Containers(NamedTuple):
     """True while a pod with `early-release: ready` runs a container that may be migrating, even if one is `stuck`."""
     acquirer_runs: bool = False
     """True while the init container that acquires the pod's leases runs."""
+    acquirer_restarts: int = 0
+    """The `restartCount` of that container. It runs again after a reboot of the node."""
     waits_in: str = ""
     """The init container of Konductor that has started and not succeeded, in a pod whose app has never started."""
 
@@ -98,6 +100,7 @@ class Containers(NamedTuple):
         unstarted = [status for status in app_statuses if not _has_started(status)]
         has_begun = len(unstarted) < len(app_statuses)
         keeper: Json = next((status for status in init_statuses if status.get("name") == KEEPER), {})
+        acquirer: Json = next((status for status in init_statuses if status.get("name") == ACQUIRER), {})
         containers = cls(
             is_initialized=has_begun or pod.phase == "Running" or bool(pod.condition("Initialized")),
             has_sandbox=has_begun or any(map(_has_started, init_statuses)) or bool(pod.condition(_SANDBOX)),
@@ -106,7 +109,8 @@ class Containers(NamedTuple):
             app_runs=any(map(_runs, app_statuses)),
             keeper_runs=_runs(keeper),
             keeper_has_restarted=bool(keeper.get("restartCount")),
-            acquirer_runs=any(status.get("name") == ACQUIRER and _runs(status) for status in init_statuses),
+            acquirer_runs=_runs(acquirer),
+            acquirer_restarts=acquirer.get("restartCount") or 0,
             waits_in="" if has_begun else next((status["name"] for status in init_statuses if _is_waiting(status)), ""),
         )
         if holding_init:  # an app that has run before a reboot must start again
@@ -251,6 +255,8 @@ class Pod:
     """Whether the pod has yet to acquire the leases of its annotations, works under them, or has released them."""
     bound_leases: tuple[BoundLease, ...] = ()
     """The leases with which a pod without a sidecar has passed its scheduling gate, in the order of `acquires`."""
+    early_releases: tuple[EarlyRelease | None, ...] = ()
+    """The releases by the pod's own containers that its annotations record, in the order of `acquires`."""
 
     @property
     def ended(self) -> bool:
@@ -333,6 +339,13 @@ class Pod:
         """True if the pod runs on without needing its leases: after init containers, main containers or readiness."""
         return self.lease_use.has_released or (self.requested.releases_after_main and bool(self.lingering))
 
+    def released_token(self, ref: ObjectRef) -> int:
+        """Return the token up to which the pod records that it has itself released an object, or 0 if it has not."""
+        for lock, release in zip(self.acquires, self.early_releases, strict=False):
+            if lock == ref and release and release.restarts >= self.containers.acquirer_restarts:
+                return release.token
+        return 0
+
     def records_release(self, ref: ObjectRef, uid: str, token: int) -> bool:
         """Return whether the pod records the release of the lease that has this object, pod uid and token.
 
@@ -396,6 +409,7 @@ class Pod:
             containers=_containers(pod, use),
             lease_use=use,
             bound_leases=leases,
+            early_releases=tuple(read_release(pod.annotations, index) for index in range(len(requested.acquires))),
             attempt=attempt,
             origin=with_progress(origin, pod, requested, use),
             failed_wait=_failed_wait(pod),

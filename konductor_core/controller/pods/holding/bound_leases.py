@@ -25,13 +25,13 @@ __all__ = ["BoundLeaseRestorer"]
 class BoundLeaseRestorer:
     """Tracks the pods with bound leases, and lists those leases for an object that is being created.
 
-    `has_lost(uid, ref)` returns whether a pod is known to have lost its lease of an object. Such a lease is not
-    restored.
+    `is_gone(uid, ref)` returns whether a pod is known to have lost or released its lease of an object. Such a lease is
+    not restored.
     """
 
-    def __init__(self, cache: ClusterCache, has_lost: Callable[[str, ObjectRef], bool]) -> None:
+    def __init__(self, cache: ClusterCache, is_gone: Callable[[str, ObjectRef], bool]) -> None:
         self._cache = cache
-        self._has_lost = has_lost
+        self._is_gone = is_gone
         self._holders: dict[ObjectRef, Pod] = {}
         """Each pod as it was first seen with bound leases, until it ends or records their release."""
         cache.pods.event_handlers.append(self._pod_changed)
@@ -60,7 +60,7 @@ class BoundLeaseRestorer:
                 continue
             for acquire, grant in zip(pod.requested.acquires, pod.bound_leases, strict=True):
                 lock_ref = acquire.ref(pod.key.namespace)
-                if lock_ref.parent == ref and not self._has_lost(pod.uid, lock_ref):
+                if lock_ref.parent == ref and not self._is_gone(pod.uid, lock_ref):
                     records.append(self._record(pod, lock_ref, acquire.permits, grant))
         return records
 

@@ -101,7 +101,8 @@ class LeaseAuditor:
 
         # Find the leases that are missing without an explanation in the history.
         missing_leases = []
-        for ref in pod.acquires:
+        kept_locks = [ref for ref in pod.acquires if not pod.released_token(ref)]
+        for ref in kept_locks:
             # A namespace's marker is missing after data loss, until the restore has brought its leases back.
             has_data = await self._store.is_marked(ref.namespace)
             if not has_data:

@@ -2,7 +2,8 @@
 
 The pod's `on-lost` annotation says whether it should stop. Normally its sidecar (the *keeper*) reports the loss, but
 the keeper may be down or cut off. So a lease that the pod's annotations acquire also counts as lost without a report:
-if it expires, if it is released by force, or if its object begins a new epoch.
+if it expires, if it is released by force, or if its object begins a new epoch. It is no loss if the pod has itself
+released that lock before.
 
 An *epoch* lasts until the object is reset or created again. A *snapshot* (`status`) is the state of an object, as read
 from Redis. A lease's `token` is its fencing token, which is higher for each new holder. A *placeholder*
@@ -11,22 +12,25 @@ is a lease that keeps the permits of a pod whose own lease could not be restored
 
 import logging
 from collections import Counter, defaultdict
+from contextlib import suppress
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.controller.work_queue import object_queue
+from konductor_core.errors import Unavailable, Unreadable
 from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, Annotation
 from konductor_core.rules.lifecycle.decisions import stop_after_loss
-from konductor_core.rules.lifecycle.placeholders import placeholder_name
+from konductor_core.rules.lifecycle.placeholders import holder_names, placeholder_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from konductor_core.controller.observability.events import EventRecorder
+    from konductor_core.controller.pods.releasing.early_releases import EarlyReleaseRecorder
     from konductor_core.controller.pods.stopping.holder_stopper import HolderStopper
     from konductor_core.controller.watches.cluster_cache import ClusterCache, Pod
     from konductor_core.controller.watches.nodes import UnreadyNodes
@@ -53,6 +57,12 @@ class _Lease(NamedTuple):
     """True if a later snapshot of the same epoch has shown that the pod no longer has it."""
 
 
+class _Loss(NamedTuple):
+    cause: str
+    is_of_annotations: bool
+    """False for a lease of the local API."""
+
+
 @dataclass(slots=True)
 class _LeasedObject:
     """An object of which pods have had leases."""
@@ -73,9 +83,15 @@ class LostLeaseHandler:
     """
 
     def __init__(
-        self, cache: ClusterCache, stopper: HolderStopper, recorder: EventRecorder, nodes: UnreadyNodes
+        self,
+        cache: ClusterCache,
+        stopper: HolderStopper,
+        recorder: EventRecorder,
+        nodes: UnreadyNodes,
+        early_releases: EarlyReleaseRecorder,
     ) -> None:
         self._cache = cache
+        self._early_releases = early_releases
         self._nodes = nodes
         self._stopper = stopper
         self._recorder = recorder
@@ -83,8 +99,8 @@ class LostLeaseHandler:
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
         """The leases that each pod has had, by the pod's UID and then by object."""
         self._objects: defaultdict[ObjectRef, _LeasedObject] = defaultdict(_LeasedObject)
-        self._lost: dict[str, dict[ObjectRef, str]] = {}
-        """The cause of each loss, by the pod's UID and then by object."""
+        self._lost: dict[str, dict[ObjectRef, _Loss]] = {}
+        """The losses, by the pod's UID and then by object."""
         self._pod_refs = {pod.uid: ref for ref, pod in cache.pods.items.items()}
         """The namespace and name of each pod, by its UID."""
         self.doubted: list[Callable[[ObjectRef], None]] = []
@@ -119,9 +135,10 @@ class LostLeaseHandler:
                 counts[pod.key.namespace] += 1
         return counts
 
-    def has_lost(self, uid: str, ref: ObjectRef) -> bool:
-        """Return whether a pod is known to have lost its lease of an object."""
-        return ref in self._lost.get(uid, ())
+    def is_gone(self, uid: str, ref: ObjectRef) -> bool:
+        """Return whether a pod is known to have lost its lease of an object, or to have released it itself."""
+        pod = self._live_pod(uid)
+        return ref in self._lost.get(uid, ()) or (pod is not None and self._early_releases.has_released(pod, ref))
 
     def has_ended(self, uid: str, ref: ObjectRef) -> bool:
         """Return whether a pod is known to have had a lease of an object, and to have it no longer."""
@@ -268,7 +285,7 @@ class LostLeaseHandler:
         # All namespaces that share the locks of another can see the pod's UID. So a report counts only in the keys of
         # `pod.names`: the pod's own namespace, and that of its locks.
         if ref in self._held.get(pod.uid, ()) and ref.namespace in pod.names:
-            self.lose(pod, ref, cause_of(event))
+            self.lose(pod, ref, cause_of(event), is_of_annotations=event.holder in holder_names(pod))
         elif ref in pod.acquires:
             self._request_audit(pod)
         else:
@@ -301,18 +318,31 @@ class LostLeaseHandler:
             if pod and pod.relies_on_leases and ref in pod.acquires:
                 yield pod, self._held[uid][ref]
 
-    def lose(self, pod: Pod, ref: ObjectRef, cause: str) -> None:
+    def lose(self, pod: Pod, ref: ObjectRef, cause: str, *, is_of_annotations: bool = True) -> None:
         """Act on the loss of a pod's lease, once."""
         cached_pod = self._live_pod(pod.uid)
         # A pod with `early-release: ready` gives up its leases once it is ready, which is no loss.
         if cached_pod and cached_pod.lease_use.is_release_recorded:  # it has released while the caller read Redis
             return
         if ref not in self._lost.setdefault(pod.uid, {}):
-            self._lost[pod.uid][ref] = printable(cause)
+            self._lost[pod.uid][ref] = _Loss(printable(cause), is_of_annotations and ref in pod.acquires)
             self._queue.add(pod.key)
+
+    async def _drop_released(self, pod: Pod) -> None:
+        """Forget the losses of the locks that a pod has itself released. If Redis does not answer, the losses stand."""
+        losses = self._lost.get(pod.uid, {})
+        for lock_ref, loss in tuple(losses.items()):
+            if loss.is_of_annotations:
+                with suppress(Unavailable, Unreadable):
+                    if await self._early_releases.look_up(pod, lock_ref):
+                        del losses[lock_ref]
+        if not losses:
+            self._lost.pop(pod.uid, None)
 
     async def _report_and_stop(self, ref: ObjectRef) -> None:
         """Write an Event for each lease that a pod has lost, and stop the pod if it must stop."""
+        if pod := self._cache.pod(ref):
+            await self._drop_released(pod)
         pod = self._cache.pod(ref)
         if pod is None or pod.is_over or pod.uid not in self._lost:
             return
@@ -322,8 +352,8 @@ class LostLeaseHandler:
         if is_stopping and not is_node_unready:
             return  # the kubelet is stopping the pod already
         consequence = _describe_consequence(pod, stop, is_node_unready=is_node_unready)
-        for lock_ref, cause in tuple(self._lost[pod.uid].items()):
-            message = f"lost its lease of {lock_ref.relative_to(pod.key.namespace)}: {cause}{consequence}"
+        for lock_ref, loss in tuple(self._lost[pod.uid].items()):
+            message = f"lost its lease of {lock_ref.relative_to(pod.key.namespace)}: {loss.cause}{consequence}"
             identity = f"{lock_ref} {bool(stop)} {is_node_unready}"
             await self._recorder.emit(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
         if stop and not is_stopping:

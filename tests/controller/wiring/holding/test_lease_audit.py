@@ -4,6 +4,7 @@ import pytest
 
 from konductor_core.controller.pods.holding.lease_audit import RESTORE_RETRY_S, STATUS_DELAY_S, LeaseAuditor
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
+from konductor_core.controller.pods.releasing.early_releases import EarlyReleaseRecorder
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.flows.protocol.objects import keys_of
@@ -17,7 +18,8 @@ NOT_STARTED = {"waiting": {"reason": "PodInitializing"}}
 
 
 async def lead(world):
-    part = world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes))
+    releases = world.start(EarlyReleaseRecorder(world.cache, world.api, world.store))
+    part = world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes, releases))
     world.start(LeaseAuditor(world.cache, world.store, part))
     await world.wait(1)
     return part

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from konductor_core.controller.pods.holding.lost_leases import LostLeaseHandler
+from konductor_core.controller.pods.releasing.early_releases import EarlyReleaseRecorder
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.models import Event
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED
@@ -23,7 +24,8 @@ WORKS_ON = "; it works on, maybe beside the next holder: stop it, or set konduct
 
 
 def started(world):
-    return world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes))
+    releases = world.start(EarlyReleaseRecorder(world.cache, world.api, world.store))
+    return world.start(LostLeaseHandler(world.cache, world.stopper(), world.recorder, world.nodes, releases))
 
 
 async def holding(world, *patches, on_lost="delete-pod", **annotations):

@@ -2,14 +2,15 @@
 
 import asyncio
 import time
-from contextlib import suppress
-from types import SimpleNamespace
+from contextlib import contextmanager, suppress
 
 import fakeredis
 
-from koncli.owners.ownership import Ownership
+from koncli.app import App
+from koncli.verbs import permits
 from konductor_core import Konductor
 from konductor_core.aio import AsyncKonductor
+from konductor_core.pods.grants import grant_folder
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
 from konductor_sidecar import init_containers
@@ -40,6 +41,9 @@ class Pod:
         self.has_sidecar = False
         self.has_job = False
         self.losses = []
+        self.has_api = False
+        self.holder = None
+        """The `--holder` that koncli needs to release the lock."""
         self._volume = Volume(str(directory))
         self._keeper = None
         self.env = environment("redis://127.0.0.1", directory, "p")
@@ -53,6 +57,26 @@ class Pod:
         """Run the acquire container's command, as the keeper does."""
         terms = {"ttl": None, "timeout": "0", "priority": 0, "holder": holder, "is_hold": is_hold}
         init_containers.acquire_all({self.lock: 1}, **terms, hands_over=True, is_keeper=True)
+
+    @contextmanager
+    def koncli(self):
+        """Yield the `App` of a koncli that a script of the pod has called."""
+        with Konductor(self.world.redis, settings=Settings.load()) as client:
+            app = App(self.env)
+            app.client = lambda *_, **__: client
+            yield app
+
+    async def release(self):
+        """Release as an app would: through the local API what it has from there, and else with koncli."""
+        lock = ref(self.lock)
+        if self.has_api:
+            await LeaseVerbs(self.leases).verbs[lock.kind, "release"](lock, Body(b"{}"))
+            return
+        with self.koncli() as app:
+            permits.release(app, lock, self.holder, word="unlocked", ignore_not_held=False)
+
+    def shown_state(self):
+        return self._volume.read(grant_folder(ref(self.lock)), "state").strip()
 
     async def start_sidecar(self):
         self.has_sidecar = True
@@ -109,21 +133,20 @@ async def hold(pod):
     owner["metadata"]["ownerReferences"][0]["uid"] = JOB_UID
     annotations = {"acquire_mutex": ref(pod.lock).target, "on_lost": "delete-pod", "hold_until": "job"}
     pod.world.add_pod("p", APP, RUNNING, containers(), owner, **annotations)
-    pod.acquire(holder=pod.world.cache.pods.items[pod_key("p")].hold, is_hold=True)
+    pod.holder = pod.world.cache.pods.items[pod_key("p")].hold
+    pod.acquire(holder=pod.holder, is_hold=True)
     await pod.start_sidecar()
 
 
 async def script(pod):
     """Do what `koncli mutex lock` does."""
     pod.world.add_pod("p", APP, RUNNING)
-    with Konductor(pod.world.redis, settings=Settings.load()) as client:
-        app = SimpleNamespace(env=pod.env, settings=client.settings, client=lambda *_: client)
-        ownership = Ownership(app, holder=None, ttl=None)
-        lease = ownership.client().permits(pod.lock).take(1, None, 0, renew=False)
-        assert ownership.keep([lease], "etl")
+    with pod.koncli() as app:
+        permits.acquire(app, ref(pod.lock), "locked", permits=1, timeout="0", holder=None, ttl=None)
 
 
 async def local_api(pod):
+    pod.has_api = True
     pod.world.add_pod("p", APP, RUNNING, containers(), api="true")
     await pod.start_sidecar()
     lock = ref(pod.lock)

@@ -1,6 +1,6 @@
 """However a pod has taken a lock, and whatever happens, the lock lasts as long as the pod, and no longer."""
 
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 
@@ -130,15 +130,21 @@ EVENTS = [
 ]
 
 
+def assert_is_left_alone(cluster):
+    world, pod = cluster.world, cluster.pod
+    body = world.pod("p")
+    assert (world.deleted(), body["spec"].get("activeDeadlineSeconds")) == ([], None)
+    assert STOPPED not in body["metadata"]["annotations"]
+    assert pod.losses == []
+    assert "LeaseLost" not in [event["reason"] for event in world.events()]
+
+
 async def work_and_end(cluster, token):
     """Let a healthy pod work on, and then end."""
     world, pod = cluster.world, cluster.pod
     await cluster.work(LONG)
-    body = world.pod("p")
-    assert (world.deleted(), body["spec"].get("activeDeadlineSeconds")) == ([], None)
-    assert STOPPED not in body["metadata"]["annotations"]
-    assert (pod.losses, cluster.token()) == ([], token)
-    assert "LeaseLost" not in [event["reason"] for event in world.events()]
+    assert_is_left_alone(cluster)
+    assert cluster.token() == token
     await pod.end_sidecar(is_killed=False)
     if pod.has_sidecar:
         world.change_pod("p", containers(keeper={"terminated": {"exitCode": 0}}))
@@ -157,27 +163,59 @@ async def work_until_killed(cluster):
     assert not cluster.rival_gets_lock()
 
 
-@pytest.mark.parametrize("event", EVENTS)
-@pytest.mark.parametrize("lock", [M, f"{M}/orders"], ids=["plain", "keyed"])
-@pytest.mark.parametrize("take_lock", OWNERS)
-async def test_a_lock_lasts_as_long_as_its_pod(world, monkeypatch, tmp_path, *, take_lock, lock, event):
-    replica = await Replica(world).lead()
-    world.start(replica.controller.pods.heartbeat)
-    pod = Pod(world, monkeypatch, tmp_path, lock)
-    cluster = Cluster(world, replica, pod)
-    await replica.apply(M, **cluster.spec)
-    try:
-        await take_lock(pod)
-        await cluster.work(TRY_EVERY)
-        token = cluster.token()
+@pytest.fixture(params=[M, f"{M}/orders"], ids=["plain", "keyed"])
+def locked(request, world, monkeypatch, tmp_path):
+    """Return a context manager with a cluster whose pod has taken the lock in one way, and works."""
 
+    @asynccontextmanager
+    async def start(take_lock):
+        replica = await Replica(world).lead()
+        world.start(replica.controller.pods.heartbeat)
+        cluster = Cluster(world, replica, Pod(world, monkeypatch, tmp_path, request.param))
+        await replica.apply(M, **cluster.spec)
+        try:
+            await take_lock(cluster.pod)
+            await cluster.work(TRY_EVERY)
+            yield cluster
+        finally:
+            await cluster.pod.end_sidecar(is_killed=True)
+
+    return start
+
+
+@pytest.mark.parametrize("event", EVENTS)
+@pytest.mark.parametrize("take_lock", OWNERS)
+async def test_a_lock_lasts_as_long_as_its_pod(world, locked, take_lock, event):
+    async with locked(take_lock) as cluster:
+        token = cluster.token()
         await event(cluster)
         await (work_until_killed(cluster) if cluster.is_force_deleted else work_and_end(cluster, token))
-    finally:
-        await pod.end_sidecar(is_killed=True)
 
-    if pod.has_job:
+    if cluster.pod.has_job:
         set_job(world, "Failed", "load", uid=JOB_UID)
     for _ in range(3 if cluster.is_force_deleted else 1):  # the default grace period of 30 s must pass
         await cluster.pass_time()
     assert cluster.rival_gets_lock()
+
+
+async def released_by_its_own_pod(cluster):
+    await cluster.pod.release()
+
+
+RELEASES = [released_by_its_own_pod]
+
+
+@pytest.mark.parametrize("event", RELEASES)
+@pytest.mark.parametrize("take_lock", OWNERS)
+async def test_a_pod_that_has_released_runs_on_and_no_restore_brings_its_lock_back(world, locked, take_lock, event):
+    async with locked(take_lock) as cluster:
+        pod = cluster.pod
+        await event(cluster)
+        await cluster.pass_time()
+        assert pod.shown_state() == ("released" if pod.has_sidecar and not pod.has_api else "")
+        await lose_data(world)
+        await cluster.replica.reconnect()
+        for _ in range(LONG // TRY_EVERY):
+            await cluster.pass_time()
+        assert cluster.rival_gets_lock()
+        assert_is_left_alone(cluster)
