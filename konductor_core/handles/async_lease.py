@@ -21,7 +21,7 @@ from konductor_core.flows.acquisition import conflicts, leases, max_hold, permit
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.abandonment import warn_abandoned
 from konductor_core.handles.blocks import Blocks
-from konductor_core.handles.lease_base import LeaseBase, Limited
+from konductor_core.handles.lease_base import LeaseBase, Limited, failed_check_reason
 from konductor_core.settings.callers import current_thread_or_task
 from konductor_core.values.clock import boottime
 from konductor_core.values.process import new_request_id
@@ -322,9 +322,17 @@ class AsyncLease(LeaseBase):
             if due is None:
                 self._expire()
                 return
-            self._cancel_timer = call_within(due - now, self._for_library._watch_deadline)  # noqa: SLF001 - our own
+            self._cancel_timer = call_within(due - now, self._for_library._on_timer)  # noqa: SLF001 - our own
             if self._is_newly_abandoned(now):
                 asyncio.get_running_loop().call_soon(warn_abandoned, self.ref, state.holder)
+
+    def _on_timer(self) -> None:
+        """Call `_watch_deadline` for the event loop. After an exception, nothing watches the lease, so it is lost."""
+        try:
+            self._watch_deadline()
+        except Exception as error:
+            self._lose(failed_check_reason(error), tell=True)
+            raise
 
     async def _end_renewal(self) -> None:
         """Stop the background renewal, and wait for its call. If that arrived later, it would restore the old TTL."""

@@ -27,7 +27,7 @@ from konductor_core.flows.acquisition import conflicts, leases, max_hold, permit
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.abandonment import warn_abandoned
 from konductor_core.handles.blocks import Blocks
-from konductor_core.handles.lease_base import LeaseBase, Limited
+from konductor_core.handles.lease_base import LeaseBase, Limited, failed_check_reason
 from konductor_core.settings.callers import current_thread_or_task
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
@@ -378,6 +378,15 @@ class _Renewal:
             self._watch.pause()
 
     def _check(self) -> float | None:
+        """Call `_expire_or_renew` for the poller. After an exception, nothing watches the lease, so it is lost."""
+        try:
+            return self._expire_or_renew()
+        except BaseException as error:
+            if not self._is_over:
+                self._lease._lose(failed_check_reason(error), tell=True)  # noqa: SLF001
+            raise
+
+    def _expire_or_renew(self) -> float | None:
         """Expire the lease or start its renewals, if it is time. Return when the poller must call again, or None."""
         if self._is_over:
             return None

@@ -31,10 +31,15 @@ if TYPE_CHECKING:
     from konductor_core.handles.shares import Share, Shares
     from konductor_core.values.durations import Duration
 
-__all__ = ["LeaseBase", "LeasesBase", "Limited"]
+__all__ = ["LeaseBase", "LeasesBase", "Limited", "failed_check_reason"]
 
 NO_PROCESS: Final = 0
 """The process ID in the state of a pickled lease. No process has it, so none can renew or release the copy."""
+
+
+def failed_check_reason(error: BaseException) -> str:
+    """Return why a lease counts as lost after the periodic check of its deadline has raised `error`."""
+    return f"the check of its deadline has failed with {error!r}"
 
 
 class Limited(Protocol):

@@ -5,11 +5,14 @@ Starting a thread for each lease would take longer than a call to Redis.
 
 import _thread
 import os
+import sys
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Final
 
-from konductor_core.drivers.thread_runtime.runtime import Flag, scheduler
+from konductor_core.drivers.thread_runtime.runtime import Flag, scheduler, spawn
 from konductor_core.values.clock import boottime
 
 __all__ = ["poll", "stop_polling"]
@@ -18,7 +21,22 @@ POLL_INTERVAL: Final = 0.25
 """Seconds."""
 
 type Check = Callable[[], float | None]
-"""Returns the moment of the boot clock by which it must be called again, or None if it is done. It must not block."""
+"""Returns the moment of the boot clock by which it must be called again, or None if it is done. It must not block.
+
+A check that raises is not called again, so it must first tell its lease of the failure.
+"""
+
+
+def _call(check: Check) -> float | None:
+    """Return the result of a check. If the check raises, print the traceback and return None."""
+    try:
+        return check()
+    except BaseException:  # noqa: BLE001 - not even `sys.exit()` in `on_lost` may end the renewals of other leases
+        print_traceback = partial(sys.excepthook, *sys.exc_info())
+        with suppress(BaseException):
+            if not spawn(print_traceback):  # the program's hook may block
+                print_traceback()
+        return None
 
 
 class _Poller:
@@ -50,7 +68,7 @@ class _Poller:
             self._wake, self._wakes_at = Flag(), inf
             for check in self._due_checks():
                 self._urgent.pop(check, None)
-                due = check()
+                due = _call(check)
                 if due is None:
                     self.remove(check)
                 else:

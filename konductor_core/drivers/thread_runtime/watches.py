@@ -119,6 +119,14 @@ class Watch[T]:
                 pass
 
     def _check(self) -> float | None:
+        """Call `_wake_if_due` for the poller. After an exception, nothing would resume the flow, so tell `done`."""
+        try:
+            return self._wake_if_due()
+        except BaseException:
+            self._done(None)
+            raise
+
+    def _wake_if_due(self) -> float | None:
         """Hand the flow to a worker if its sleep has ended. Return when to check again, or None after its end."""
         is_awake = self._is_awake  # before `_wakes_at`, since a worker writes the two in the other order
         wakes_at, now = self._wakes_at, boottime()
