@@ -3,9 +3,13 @@
 from math import inf
 from typing import TYPE_CHECKING, Final
 
+from redis.exceptions import RedisError
+
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
 from koncli.doctor.probe import ASK_AN_ADMINISTRATOR, RefusedError
+from konductor_core.drivers._sync.sentinels import HIDDEN_REPLICAS, HIDDEN_REPLICAS_REMEDY
 from konductor_core.drivers.eviction import eviction, eviction_in
+from konductor_core.drivers.failures import is_unsupported
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
@@ -81,6 +85,28 @@ def _check_aof(info: dict[str, str], fsync: str | None) -> Finding:
 
 
 def replicas(probe: Probe) -> Finding:
+    """Check that a failover keeps each grant."""
+    finding = _check_replica_count(probe)
+    if finding.verdict in {"ok", "unknown"} and _are_needed_replicas_hidden(probe):
+        return doubtful(HIDDEN_REPLICAS, HIDDEN_REPLICAS_REMEDY)
+    return finding
+
+
+def _are_needed_replicas_hidden(probe: Probe) -> bool:
+    """Return whether the URL lacks some Sentinels, and one of the others refuses to list the replicas."""
+    sentinels = probe.server().pool.sentinels
+    if sentinels is None or not sentinels.has_unlisted:
+        return False
+    for host in sentinels.hosts:
+        try:
+            sentinels.ask(host, "SENTINEL", "REPLICAS", sentinels.service)
+        except RedisError as error:  # the check of the topology reports a Sentinel that does not answer
+            if is_unsupported(error):
+                return True
+    return False
+
+
+def _check_replica_count(probe: Probe) -> Finding:
     """Compare the connected replicas with those that must acknowledge each grant."""
     wanted = probe.settings.min_replicas
     info = probe.info

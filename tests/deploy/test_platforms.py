@@ -24,6 +24,7 @@ def test_three_servers_are_spread_have_a_budget_and_acknowledge_grants():
     url = parse_redis_url(given["KONDUCTOR_REDIS_URL"])
     assert (url.topology, url.tls, given["KONDUCTOR_MIN_REPLICAS"]) == ("sentinel", True, "1")
     assert all(named(rendered, "Service", host.partition(".")[0]) for host, _ in url.hosts)
+    assert " +sentinel|replicas" in json.dumps(rendered)
 
 
 def test_two_servers_are_refused():

@@ -89,8 +89,8 @@ dir /data
 protected-mode no
 maxclients {{ int .Values.redis.maxclients }}
 tcp-keepalive 60
-# Clients can only find the master, and need no password for that.
-user default on nopass resetchannels &+switch-master &+promoted-slave -@all +client|setname +ping +subscribe +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters
+# Clients can only find the master and its replicas, and need no password for that.
+user default on nopass resetchannels &+switch-master &+promoted-slave -@all +client|setname +ping +subscribe +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas
 sentinel sentinel-user replication
 sentinel auth-user konductor replication
 sentinel resolve-hostnames yes

@@ -4,16 +4,19 @@ A failover may promote any replica, and the others go on acknowledging the write
 the client waits for all replicas. If one does not acknowledge, either it is dead or it has replaced this master. The
 first must stop no work, and the second must fail the call. So the client asks the *witnesses*: the Sentinels, or the
 masters of a cluster. A server behind a plain URL has none, so its client waits for one replica, and goes on without.
+If the URL lacks some Sentinels, the client also asks the replicas themselves: see `promotions.py`.
 
 With a number in `min_replicas`, a call also fails unless so many replicas acknowledge it.
 """
 
 from typing import TYPE_CHECKING, Any, Final
 
-from redis.exceptions import ResponseError
+from redis.exceptions import RedisError, ResponseError
 
+from konductor_core.drivers._async.promotions import is_replaced
 from konductor_core.drivers.failures import UnacknowledgedError, UnconfirmedError, is_lasting_refusal
 from konductor_core.flows.protocol.steps import BEHIND_SENTINELS, CONFIGURED
+from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
@@ -21,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.drivers._async.pool import AsyncConnectionPool
+    from konductor_core.drivers._async.sentinels import AsyncSentinels
     from konductor_core.drivers._async.survey import AsyncSurvey
     from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
     from konductor_core.drivers.options import Target
@@ -65,6 +69,12 @@ class AsyncReplicaWait:
             return bool(self._survey.replica_count) or self._pool.sentinels is not None
         return wanted > 0
 
+    @property
+    def is_lenient_with_renewals(self) -> bool:
+        """True if a renewal may pass on a former master where an acquire fails: see `_ask_replicas`."""
+        sentinels = self._pool.sentinels
+        return sentinels is not None and sentinels.has_unlisted
+
     async def wait(self, connection: AsyncConnection, call: Call, until: float) -> tuple[int, int]:
         """Wait for the replicas after a call. Return how many have acknowledged it, and how many had to.
 
@@ -82,7 +92,7 @@ class AsyncReplicaWait:
             # WAIT gets at most 80 % of the time left, in ms, so that its reply comes before the deadline.
             acks = await self._count_acks(connection, wanted, (until - boottime()) * 800, until)
         if wanted <= acks < known_count:
-            await self._ask_witnesses(connection.target, call.key, acks, until)
+            await self._ask_witnesses(connection.target, call, acks, until)
         # Behind Sentinels, a master without replicas may be about to be replaced. Elsewhere the flow of a `REPORTED`
         # call decides what too few mean.
         if acks < wanted and (call.replicas == CONFIGURED or self._pool.sentinels):
@@ -106,7 +116,7 @@ class AsyncReplicaWait:
             self._forbidden_until = boottime() + FORBIDDEN_PAUSE
             return
         if acks < known_count:
-            await self._ask_witnesses(connection.target, call.key, acks, until)
+            await self._ask_witnesses(connection.target, call, acks, until)
 
     def _count_known(self) -> int:
         """Return how many replicas must acknowledge a call so that no witness is asked. That is at least one."""
@@ -135,14 +145,35 @@ class AsyncReplicaWait:
         self._responsive_count = acks if acks < online_count else None
         return acks
 
-    async def _ask_witnesses(self, server: Target, key: str, acks: int, until: float) -> None:
+    async def _ask_witnesses(self, server: Target, call: Call, acks: int, until: float) -> None:
         """Raise `UnconfirmedError` unless the witnesses, if there are any, confirm that `server` is the master."""
         sentinels = self._pool.sentinels
         problem = "not all replicas acknowledged it" if acks else "no replica acknowledged it"
         if sentinels and not await sentinels.confirm(server, until, has_replica=acks > 0):
             raise UnconfirmedError(f"{problem}, and the Sentinels do not confirm this master")
-        if self._cluster_confirms and not await self._cluster_confirms(server, key, until):
+        if sentinels and sentinels.has_unlisted:
+            await self._ask_replicas(sentinels, server, call, acks, until)
+        if self._cluster_confirms and not await self._cluster_confirms(server, call.key, until):
             raise UnconfirmedError(f"{problem}, and the cluster does not confirm this master")
+
+    async def _ask_replicas(
+        self, sentinels: AsyncSentinels, server: Target, call: Call, acks: int, until: float
+    ) -> None:
+        """Raise `UnconfirmedError` if a replica has replaced `server`, or may have and the call is no renewal."""
+        try:
+            has_successor = await is_replaced(server, acks, sentinels, self._pool.options, until)
+        except RedisError as error:
+            reraise_interruption(error)  # do not swallow what a signal handler has raised
+            self._responsive_count = None  # a replica that is only slow gets its full time at the next attempt
+            # After each planned failover, a user without INFO cannot tell for some ten seconds. That must not stop a
+            # holder with a short TTL. If the renewal is lost, the new master has the lease with its previous expiry.
+            if call.function == FUNCTIONS["permit_renew"]:
+                return
+            raise UnconfirmedError(
+                f"the URL does not list all Sentinels, and a replica may have replaced this master: {error}"
+            ) from None
+        if has_successor:
+            raise UnconfirmedError("a replica has replaced this master")
 
     async def _count_acks(self, connection: AsyncConnection, wanted: int, limit_ms: float, until: float) -> int:
         """Send WAIT, and return the number of replicas that have the connection's writes."""

@@ -9,6 +9,7 @@ master. A user may lack both rights. The client then polls SENTINEL MASTERS on a
 Sentinels.
 """
 
+import logging
 import weakref
 from contextlib import suppress
 from math import inf
@@ -17,20 +18,21 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis.exceptions import RedisError, ResponseError
 
-from konductor_core.drivers._async.witnesses import AsyncWitnesses
+from konductor_core.drivers._async.witnesses import AsyncWitnesses, answer_deadline
 from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
 from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, AsyncFlag
-from konductor_core.drivers.failures import HiddenMasterError, NoMasterError
-from konductor_core.drivers.topology.sentinels import SentinelList
+from konductor_core.drivers.failures import HiddenMasterError, NoMasterError, is_unsupported
+from konductor_core.drivers.topology.sentinels import SentinelList, living_replicas_in
 from konductor_core.values.clock import boottime
-from konductor_core.values.interruptions import tolerate
+from konductor_core.values.interruptions import reraise_interruption, tolerate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from konductor_core.drivers.options import Address, Options, Target
+    from konductor_core.drivers.topology.sentinels import Replica
 
-__all__ = ["AsyncSentinels"]
+__all__ = ["HIDDEN_REPLICAS", "HIDDEN_REPLICAS_REMEDY", "AsyncSentinels", "ask_once"]
 
 PING_AFTER: Final = 3.0
 """Seconds without a message after which a subscriber pings its Sentinel."""
@@ -41,10 +43,24 @@ PAUSE: Final = 1.0
 POLL_INTERVAL: Final = 1.0
 """Seconds between two checks for a promotion, by a user that may not subscribe to promotions."""
 MIN_TIMEOUT: Final = 0.05
-"""Seconds that a Sentinel gets for each step, even if its caller has less."""
+"""Seconds that a server gets for each step of `ask_once`, even if its caller has less."""
 NO_REPLICA_MAX_AGE: Final = 5.0
 """Seconds for which a Sentinel's answer that it knows no replica counts."""
 MASTERS: Final = ("SENTINEL", "MASTERS")
+HIDDEN_REPLICAS: Final = (
+    "the URL does not list all Sentinels, and SENTINEL REPLICAS is forbidden, so a failover can give a lock two holders"
+)
+HIDDEN_REPLICAS_REMEDY: Final = "allow the Sentinels' user +sentinel|replicas, or list all Sentinels in the URL"
+
+
+async def ask_once(options: Options, server: Target, words: tuple[str, ...], until: float) -> Any:  # noqa: ANN401 - any reply
+    """Return the reply to a command, on a connection of its own. Raises `RedisError`, also after the moment `until`."""
+    connection = AsyncConnection(options, server)
+    try:
+        await connection.open(max(MIN_TIMEOUT, until - boottime()))
+        return await connection.exchange(words, max(MIN_TIMEOUT, min(options.timeout, until - boottime())))
+    finally:
+        connection.close()
 
 
 class AsyncSentinels(SentinelList):
@@ -57,6 +73,7 @@ class AsyncSentinels(SentinelList):
         self._is_listening = False
         self._subscription: AsyncConnection | None = None
         self._witnesses = AsyncWitnesses()
+        self._has_warned = False
 
     async def master(self, *, is_patient: bool = False) -> Address:
         """Return the address of the master. Raises `RedisError`.
@@ -100,6 +117,30 @@ class AsyncSentinels(SentinelList):
 
         return await self._witnesses.agree(self.hosts, confirms, until)
 
+    async def living_replicas(self, until: float) -> list[Replica]:
+        """Return the replicas that answer a Sentinel. Raises `RedisError` if no Sentinel answers.
+
+        If the Sentinels forbid the question, warn once and return none. To fail would stop all work for as long as the
+        Sentinels remember a dead replica.
+        """
+        problems = []
+        for host in self._witnesses.silent_last(self.hosts):
+            try:
+                reply = await self.ask(host, "SENTINEL", "REPLICAS", self.service, until=answer_deadline(until))
+                return living_replicas_in(reply)
+            except RedisError as error:
+                reraise_interruption(error)  # do not swallow what a signal handler has raised
+                if is_unsupported(error):
+                    self._warn_of_hidden_replicas()
+                    return []
+                problems.append(error)
+        raise problems[0]
+
+    def _warn_of_hidden_replicas(self) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            logging.getLogger("konductor_core").warning("%s: %s", HIDDEN_REPLICAS, HIDDEN_REPLICAS_REMEDY)
+
     async def know_no_replica(self, until: float) -> bool:
         """Return whether the Sentinels know no replica at all, not even a dead one, so that no failover can come."""
         if self._no_replica_at is not None and boottime() > self._no_replica_at + NO_REPLICA_MAX_AGE:
@@ -110,12 +151,7 @@ class AsyncSentinels(SentinelList):
 
     async def ask(self, host: Address, *words: str, until: float = inf) -> Any:  # noqa: ANN401 - any reply
         """Return the reply of one Sentinel to a command. Raises `RedisError`, also after the moment `until`."""
-        connection = AsyncConnection(self._options, host)
-        try:
-            await connection.open(max(MIN_TIMEOUT, until - boottime()))
-            return await connection.exchange(words, max(MIN_TIMEOUT, min(self._options.timeout, until - boottime())))
-        finally:
-            connection.close()
+        return await ask_once(self._options, host, words, until)
 
     def listen(self, follow: Callable[[Address | None], None]) -> None:
         """Call the bound method `follow` with the master's address, whenever that may have changed.

@@ -113,12 +113,14 @@ class AsyncServer:
                     reraise_interruption(error)  # do not swallow what a signal handler has raised
                     reply = await self._repair(connection, step, error, until)
             acks = wanted_acks = 0
+            must_ask = False
             eviction = self._survey.eviction
             if type(step) is Call and (step.replicas or step.function in GRANTING):
                 if self._survey.is_due(step, reply):
                     eviction = await self._survey.repeat(connection, step.key, until)
                 if step.replicas and self.replicas.is_needed:
                     acks, wanted_acks = await self.replicas.wait(connection, step, until)
+                    must_ask = self.replicas.is_lenient_with_renewals
         except BaseException as error:
             is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
             if is_redis_failure and is_demoted(error):
@@ -131,7 +133,7 @@ class AsyncServer:
         pool.release(connection)
         self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted_acks, eviction)
+        return Answer(sent, reply, acks, received, wanted_acks, eviction, must_ask)
 
     async def _repair(
         self, connection: AsyncConnection, step: Call | Command, error: ResponseError, until: float

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers.options import Address
 
-__all__ = ["AsyncWitnesses"]
+__all__ = ["AsyncWitnesses", "answer_deadline"]
 
 ANSWER_TIMEOUT: Final = 1.0
 """The most seconds that one witness gets."""
@@ -20,11 +20,21 @@ SILENT_FOR: Final = 5.0
 """Seconds for which a witness that did not answer is asked only if there is no majority without it."""
 
 
+def answer_deadline(until: float) -> float:
+    """Return the moment by which one server must answer, so that time is left before `until` to ask others."""
+    now = boottime()
+    return now + min(ANSWER_TIMEOUT, (until - now) / 2)
+
+
 class AsyncWitnesses:
     """Polls witnesses, and remembers the silent ones: a lost node often takes both a replica and a witness."""
 
     def __init__(self) -> None:
         self._silent_until: dict[Address, float] = {}
+
+    def silent_last(self, witnesses: Sequence[Address]) -> list[Address]:
+        """Return the witnesses, with those at the end that have not answered when they were last polled."""
+        return sorted(witnesses, key=self._silent_until.__contains__)
 
     async def agree(
         self, witnesses: Sequence[Address], confirms: Callable[[Address, float], Any], until: float

@@ -114,12 +114,14 @@ class Server:
                     reraise_interruption(error)  # do not swallow what a signal handler has raised
                     reply = self._repair(connection, step, error, until)
             acks = wanted_acks = 0
+            must_ask = False
             eviction = self._survey.eviction
             if type(step) is Call and (step.replicas or step.function in GRANTING):
                 if self._survey.is_due(step, reply):
                     eviction = self._survey.repeat(connection, step.key, until)
                 if step.replicas and self.replicas.is_needed:
                     acks, wanted_acks = self.replicas.wait(connection, step, until)
+                    must_ask = self.replicas.is_lenient_with_renewals
         except BaseException as error:
             is_redis_failure = isinstance(error, RedisError) and not is_interruption(error)
             if is_redis_failure and is_demoted(error):
@@ -132,7 +134,7 @@ class Server:
         pool.release(connection)
         self._call_limiter.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received, wanted_acks, eviction)
+        return Answer(sent, reply, acks, received, wanted_acks, eviction, must_ask)
 
     def _repair(self, connection: Connection, step: Call | Command, error: ResponseError, until: float) -> Any:  # noqa: ANN401 - any reply
         """Repeat a call that was refused for lack of functions or of memory, and return its reply.

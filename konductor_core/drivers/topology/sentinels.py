@@ -1,6 +1,6 @@
 """Interprets the replies and announcements of Sentinels, and decides which one to ask first. Does no I/O."""
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import redis
 
@@ -11,14 +11,14 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers.options import Address, Options, Target
 
-__all__ = ["SentinelList"]
+__all__ = ["Replica", "SentinelList", "living_replicas_in"]
 
 FAILOVER_TIMEOUT: Final = 15.0
 """Seconds for which calls are retried while a failover may be in progress."""
 SENTINEL_TIMEOUT: Final = 2.0
 """Seconds after which the next Sentinel is asked."""
 MAX_PING_AGE_MS: Final = 2500
-"""A master whose last reply to a Sentinel is older is not healthy. Sentinels ping each second, but by default they
+"""A server whose last reply to a Sentinel is older is not healthy. Sentinels ping each second, but by default they
 call a master down only after 30 s."""
 _PROMOTED_STATES: Final = ("reconf_slaves", "update_config")
 """The states of a failover in which a replica is the master already, while SENTINEL MASTERS names the former one."""
@@ -27,6 +27,29 @@ _PROMOTED_STATES: Final = ("reconf_slaves", "update_config")
 def _fields(reply: list[Any]) -> dict[str, Any]:
     """Return a reply of alternating names and values as a dict."""
     return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
+class Replica(NamedTuple):
+    """A replica, as one Sentinel last saw it."""
+
+    address: Address
+    is_promoted: bool
+    """True if the Sentinel leads a failover to this replica."""
+    is_cut_off: bool
+    """True if the replica has reported a broken link to its master. The Sentinel then asks it again each second."""
+
+
+def living_replicas_in(reply: list[list[Any]]) -> list[Replica]:
+    """Return those replicas in a reply to SENTINEL REPLICAS that answer the Sentinel."""
+    return [
+        Replica(
+            (fields["ip"], int(fields["port"])),
+            is_promoted="promoted" in fields["flags"].split(","),
+            is_cut_off=int(fields["master-link-down-time"]) != 0,
+        )
+        for fields in map(_fields, reply)
+        if int(fields["last-ok-ping-reply"]) <= MAX_PING_AGE_MS
+    ]
 
 
 class SentinelList:
@@ -44,6 +67,8 @@ class SentinelList:
         """Seconds for which to retry a call: none until a Sentinel has known the service."""
         self.replica_count = 0
         """How many replicas the last answer of a Sentinel has counted, or the master since, if that has more."""
+        self.has_unlisted = False
+        """True if the last answer of a Sentinel has counted more Sentinels than `hosts` has."""
         self._options = options
         self._switched: dict[Address, Address] = {}
         """The former master -> the new one, from the last `+switch-master`. It counts until `_switched_until`."""
@@ -101,6 +126,7 @@ class SentinelList:
             # `num-slaves` also counts dead replicas, and after a failover the former master.
             self.replica_count = int(services[self.service]["num-slaves"])
             self._no_replica_at = None if self.replica_count else boottime()
+            self.has_unlisted = int(services[self.service]["num-other-sentinels"]) >= len(self.hosts)
         return services.get(self.service)
 
     def _confirms(self, reply: list[list[Any]], master: Target) -> bool | None:

@@ -272,7 +272,8 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
         return AcquireReply(Code.GRANTED, -1)  # a grant without leases: `_queue` has the request sent again at once
     reply = AcquireReply.parse(answer.reply, answer.sent)
     # Only after an acquire does the driver read the count of evicted keys, so a renewal must not confirm the grant.
-    return reply._replace(must_ask=1) if answer.eviction else reply
+    # Nor must a renewal that may pass on a former master.
+    return reply._replace(must_ask=1) if answer.eviction or answer.must_ask else reply
 
 
 def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:

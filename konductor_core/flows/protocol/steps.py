@@ -108,7 +108,7 @@ class Eviction(NamedTuple):
 class Answer:
     """The result of a `Call`: the function's `reply`, with its times and acknowledgements."""
 
-    __slots__ = ("acks", "eviction", "received", "replicas", "reply", "sent")
+    __slots__ = ("acks", "eviction", "must_ask", "received", "replicas", "reply", "sent")
 
     def __init__(  # noqa: PLR0917 - a keyword is slower
         self,
@@ -118,6 +118,7 @@ class Answer:
         received: float,
         replicas: int = 0,
         eviction: Eviction | None = None,
+        must_ask: bool = False,  # noqa: FBT001, FBT002
     ) -> None:
         self.sent = sent
         """A moment just before the call was sent."""
@@ -130,6 +131,8 @@ class Answer:
         """The number of replicas that had to acknowledge the call."""
         self.eviction = eviction
         """None unless the server's policy evicts keys. If the reply tells of a grant, it was read after that grant."""
+        self.must_ask = must_ask
+        """True if a renewal may pass on a former master, so that a waiter must confirm its grant by an acquire."""
 
 
 class Call:

@@ -5,6 +5,7 @@ import math
 import pytest
 import redis
 
+from konductor_core.drivers._sync.promotions import is_replaced
 from konductor_core.drivers._sync.sentinels import Sentinels
 from konductor_core.drivers.credentials import fixed
 from konductor_core.drivers.options import Options
@@ -33,7 +34,7 @@ def sentinels_that_say(*answers):
         asked.append(answer)
         if answer == "silent":
             raise redis.TimeoutError
-        fields = {**HEALTHY, "last-ok-ping-reply": "900", **ANSWERS[answer]}
+        fields = {**HEALTHY, "num-other-sentinels": "2", "last-ok-ping-reply": "900", **ANSWERS[answer]}
         return [[word for pair in fields.items() for word in pair]]
 
     hosts = [("sentinel", number) for number in range(len(answers))]
@@ -80,3 +81,41 @@ def test_a_silent_sentinel_does_not_delay_every_call(monkeypatch):
     sentinels, asked = sentinels_that_say("silent", "yes", "yes")
     assert all(sentinels.confirm(MASTER, math.inf) for _ in range(3))
     assert asked.count("silent") == 1
+
+
+def replicas_of(*answers):
+    """Return Sentinels that answer SENTINEL REPLICAS with an error, or with a replica for each dict of its fields."""
+
+    def ask(host, *_, until):
+        if isinstance(answers[host[1]], Exception):
+            raise answers[host[1]]
+        usual = {
+            "ip": "10.0.0.2",
+            "port": "6379",
+            "flags": "slave",
+            "last-ok-ping-reply": "9",
+            "master-link-down-time": 0,
+        }
+        return [[word for pair in (usual | fields).items() for word in pair] for fields in answers[host[1]]]
+
+    sentinels, _ = sentinels_that_say(*answers)
+    sentinels.ask = ask
+    return sentinels
+
+
+@pytest.mark.parametrize(
+    "answers, acks, expected",
+    [
+        pytest.param([[{}, {"last-ok-ping-reply": "4000"}]], 1, False, id="a dead replica"),
+        pytest.param([[{"ip": MASTER[0]}]], 1, True, id="the master is a replica now"),
+        pytest.param([[{"ip": MASTER[0], "flags": "slave,promoted"}]], 0, False, id="the failover to it goes on"),
+        pytest.param([redis.TimeoutError(), [{"ip": MASTER[0]}]], 1, True, id="the first Sentinel is silent"),
+    ],
+)
+def test_the_list_of_replicas_can_decide_without_asking_one(answers, acks, expected):
+    assert is_replaced(MASTER, acks, replicas_of(*answers), None, math.inf) is expected
+
+
+def test_silent_sentinels_do_not_rule_out_a_promotion():
+    with pytest.raises(redis.TimeoutError):
+        is_replaced(MASTER, 1, replicas_of(redis.TimeoutError()), None, math.inf)
