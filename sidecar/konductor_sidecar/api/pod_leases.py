@@ -15,9 +15,9 @@ from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.permits import Released
 from konductor_core.flows.maintenance.installation import is_served
+from konductor_core.handles.kept_lease import KeptLease
 from konductor_core.values.durations import HEARTBEAT, to_ms
 from konductor_core.values.process import owner
 from konductor_sidecar._async.pod_leases import CALL_TIMEOUT, MIN_INTERVAL, AsyncHeldLease, AsyncPodLeases
@@ -101,7 +101,7 @@ class ApiPodLeases(AsyncPodLeases):
         )
         concurrent = self.find(target, lease.holder)  # another request of the holder may have been faster
         if existing is None and concurrent and concurrent.grant.token == lease.token and not lease.is_start:
-            lease._give_up()  # noqa: SLF001 - our own
+            KeptLease(lease).give_up()
             existing = concurrent
         if existing is None:
             held.grant = as_grant(target, lease)._replace(shown=False)
@@ -109,9 +109,10 @@ class ApiPodLeases(AsyncPodLeases):
             self.entries.append(held)
         else:
             held = existing
-            if renew and not held.lease._is_given_up:  # noqa: SLF001 - our own
+            if renew and not KeptLease(held.lease).is_given_up:
                 # The first request may have declined renewal. The renewal in `_update` starts the background task.
-                held.renewing = held.lease._renewing = True  # noqa: SLF001 - our own
+                held.renewing = True
+                KeptLease(held.lease).renew_in_background()
             await self._update(held, lease, ttl)
         self.save()  # before the binding, or a crash could leave an endless lease that no keeper knows
         self.wake()
@@ -124,19 +125,11 @@ class ApiPodLeases(AsyncPodLeases):
 
     async def _bind(self, held: AsyncHeldLease, granted: AsyncLease, *, is_new: bool) -> None:
         """Bind a lease to the pod, if the controller would free it. `granted` is what this request has got of Redis."""
-        state = held.lease._state  # noqa: SLF001 - our own
-        state.is_limited = granted._state.is_limited  # noqa: SLF001 - our own
-
-        def bind_if_served() -> Flow[None]:
-            if (yield from self._is_served(held)):
-                yield from binding.bind_lease(state, owner(os.environ))
-
         try:
-            await held.lease._renew_by(bind_if_served())  # noqa: SLF001 - our own
+            await KeptLease(held.lease).bind(owner(os.environ), granted, self._is_served(held))
         except BaseException as error:
             if is_new:  # Redis may have bound it, and the container will not learn that it has the lease
-                state.ttl_ms = 0
-                held.lease._give_up()  # noqa: SLF001 - our own
+                KeptLease(held.lease).give_up_as_bound()
                 self._abandoned.add(held)
                 self.wake()
             elif isinstance(error, LeaseLost):
@@ -173,11 +166,11 @@ class ApiPodLeases(AsyncPodLeases):
             raise LeaseLost(f"{held.grant.object} cannot be renewed after its release", hint="acquire it again")
         try:
             if not held.grant.shown and not held.lease.ttl_ms and ttl is None:
-                await held.lease._renew_by(binding.renew_bound(held.lease._state))  # noqa: SLF001 - our own
+                await KeptLease(held.lease).renew_bound()
             else:
                 await held.lease.renew(ttl)
         except LeaseLost:
-            if held.lease._is_given_up:  # noqa: SLF001 - our own
+            if KeptLease(held.lease).is_given_up:
                 raise  # the pod's own release has overtaken this renewal
             # The library raises the loss only here, and stops renewing. So nothing else would notice the loss.
             if held.renewing:
@@ -199,7 +192,7 @@ class ApiPodLeases(AsyncPodLeases):
         if not _is_bound(grant):
             return await super()._renew(grant)
         lease = self._handle(grant.object).adopt(grant.holder, grant.token, grant.permits, ttl=0, expires_in=inf)
-        await in_time(CALL_TIMEOUT, partial(self.k.driver.run, binding.renew_bound(lease._state)))  # noqa: SLF001 - our own
+        await in_time(CALL_TIMEOUT, KeptLease(lease).renew_bound)
         return lease
 
     async def _check_without_expiry(self, held: AsyncHeldLease) -> None:
