@@ -92,6 +92,8 @@ class Grant(NamedTuple):
     """The names of its slots, separated by spaces."""
     renewing: bool = True
     """False if the container that acquired it renews it through the API, so that it expires if that container hangs."""
+    releasing: bool = False
+    """True if a container has released it through the API, and Redis has yet to answer that."""
 
     @property
     def ref(self) -> ObjectRef:

@@ -81,6 +81,11 @@ class AsyncHeldLease:
         """When the keeper last asked Redis about a lease without expiry, by `boot_ms`."""
 
     @property
+    def is_in_use(self) -> bool:
+        """True if it is held, and no container has asked to release it."""
+        return self.state == HELD and not self.grant.releasing
+
+    @property
     def has_expired(self) -> bool:
         """True if its state is still `held`, although Redis may have given it to another holder by now."""
         return self.state == HELD and self.lease.expires_in <= 0
@@ -195,7 +200,7 @@ class AsyncPodLeases:
         for grant in grants:
             self._unreported = [(lost, reason) for lost, reason in self._unreported if lost.object != grant.object]
             earlier = [held for held in self.entries if held.grant.shown and held.grant.object == grant.object]
-            if any((held.state, held.grant.token) == (HELD, grant.token) for held in earlier):
+            if any(held.grant.token == grant.token and held.is_in_use for held in earlier):
                 continue  # the keeper renews this lease already
             for held in earlier:
                 held.state = RELEASED  # Redis has ended it, and no running app relies on it
@@ -300,7 +305,7 @@ class AsyncPodLeases:
     def note_expiries(self) -> None:
         """Mark the leases as lost that their containers have not renewed in time. `on_lost` is not called for them."""
         for held in self.entries:
-            if held.has_expired and not held.renewing:
+            if held.has_expired and not held.renewing and not held.grant.releasing:
                 held.state = LOST
 
     async def _follow_pod(self) -> None:
@@ -482,7 +487,9 @@ class AsyncPodLeases:
     async def release(self, held: AsyncHeldLease) -> Released:
         """Release a lease and return the outcome. Raises `Unavailable`."""
         outcome = await held.lease.release()
-        held.state = LOST if outcome.was_lost and not self._is_release_due else RELEASED
+        # After a release without an answer, that release itself may have ended the lease.
+        is_lost = outcome.was_lost and not self._is_release_due and not held.grant.releasing
+        held.state = LOST if is_lost else RELEASED
         self._show_state(held.grant, held.state)
         if held.state == RELEASED and not held.grant.shown:
             self.entries.remove(held)

@@ -113,7 +113,7 @@ class LeaseVerbs:
         return self._describe(held)
 
     async def _release(self, ref: ObjectRef, body: Body) -> Document:
-        held = await self._find(ref, body)
+        held = await self._find(ref, body, "release")
         body.done()
         outcome = await self._pod_leases.release(held)
         if outcome.was_lost:
@@ -152,7 +152,7 @@ class LeaseVerbs:
         holder = body.text("holder")
         token = body.whole("token")
         try:
-            held = await self._find(ref, body)
+            held = await self._find(ref, body, "complete")
         except NotHolder:
             if holder is None:
                 raise
@@ -160,13 +160,13 @@ class LeaseVerbs:
             done: Completed = await handle(self._k, ref).complete(holder, token, result=result)
             return done
         body.done()
-        return await self._pod_leases.finish(held, lambda run: run.complete(result))
+        return await self._pod_leases.finish(held, "complete", lambda run: run.complete(result))
 
     async def _fail(self, ref: ObjectRef, body: Body) -> Document:
         reason = check_text(body.text("reason") or "", "reason")
-        held = await self._find(ref, body)
+        held = await self._find(ref, body, "fail")
         body.done()
-        await self._pod_leases.finish(held, lambda run: run.fail(reason))
+        await self._pod_leases.finish(held, "fail", lambda run: run.fail(reason))
         return ref.to_dict() | {"phase": "Pending", "failedBy": held.grant.holder}
 
     async def _wait(self, ref: ObjectRef, body: Body) -> Document:
@@ -175,21 +175,26 @@ class LeaseVerbs:
         done = await handle(self._k, ref).wait(timeout)
         return ref.to_dict() | {"phase": "Done", "executor": done.executor}
 
-    async def _find(self, ref: ObjectRef, body: Body) -> AsyncHeldLease:
+    async def _find(self, ref: ObjectRef, body: Body, verb: str = "") -> AsyncHeldLease:
         """Return the lease that a request names by `holder` or `token`, or the only one of the object.
 
+        With the `verb` of a request that ends a lease, a lease that such a request has ended late is the last choice.
         Raises `InvalidInput` if several match, `NotHolder` if none does, and `Unavailable` if a lease is in doubt.
         """
         await self._pod_leases.settle_doubts(ref.id)
         holder = self._pod_leases.holder(ref.id, body.text("holder"))
         token = body.whole("token")
-        matches = [
-            entry
-            for entry in self._pod_leases.held
-            if entry.grant.object == ref.id
-            and holder in {None, entry.grant.holder}
-            and token in {None, entry.grant.token}
-        ]
+
+        def matching(entries: list[AsyncHeldLease]) -> list[AsyncHeldLease]:
+            return [
+                entry
+                for entry in entries
+                if entry.grant.object == ref.id
+                and holder in {None, entry.grant.holder}
+                and token in {None, entry.grant.token}
+            ]
+
+        matches = matching(self._pod_leases.held) or matching(self._pod_leases.ended_late(verb))
         if len(matches) > 1:
             holders = ", ".join(entry.grant.holder for entry in matches)
             raise InvalidInput(f"this pod has several leases of {ref.id}", hint=f"say which as holder: {holders}")

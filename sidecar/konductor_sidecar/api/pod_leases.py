@@ -4,7 +4,8 @@ The *keeper* is the pod's sidecar. A *lease* is a granted lock or permit, and it
 saves for its own restart. A grant is `shown`, as files for the app, only if the pod's annotations asked for it.
 
 A lease from the API is usually *bound*: it has no TTL, so it outlasts a keeper that crashes or is cut off, and the
-controller releases it when the pod has ended. Only `maxHold` gives such a lease an expiry.
+controller releases it when the pod has ended. Only `maxHold` gives such a lease an expiry. So if Redis does not
+answer a request that ends a lease, the keeper repeats that request until Redis does.
 """
 
 import asyncio
@@ -12,15 +13,22 @@ import os
 from contextlib import suppress
 from functools import cached_property, partial
 from math import inf
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from konductor_core.errors import KonductorError, LeaseLost, Unavailable
+from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, NotFound, NotHolder, Unavailable
 from konductor_core.flows.acquisition.permits import Released
 from konductor_core.flows.maintenance.installation import is_served
 from konductor_core.handles.kept_lease import KeptLease
 from konductor_core.values.durations import HEARTBEAT, to_ms
+from konductor_core.values.identity import Kind
 from konductor_core.values.process import owner
-from konductor_sidecar._async.pod_leases import CALL_TIMEOUT, MIN_INTERVAL, AsyncHeldLease, AsyncPodLeases
+from konductor_sidecar._async.pod_leases import (
+    CALL_TIMEOUT,
+    IDLE_INTERVAL,
+    MIN_INTERVAL,
+    AsyncHeldLease,
+    AsyncPodLeases,
+)
 from konductor_sidecar.async_limits import all_in_time, in_time
 from konductor_sidecar.volume import HELD, LOST, RELEASED, UNKNOWN, Grant, as_grant, boot_ms, expiry_ms
 
@@ -35,6 +43,21 @@ if TYPE_CHECKING:
 __all__ = ["ApiPodLeases"]
 
 
+class _Ending(NamedTuple):
+    """A request that ends a lease."""
+
+    verb: str
+    """`release`, or for the run of a once `complete` or `fail`."""
+    perform: Callable[[], Awaitable[Any]]
+
+
+class _LateAnswer(NamedTuple):
+    """The result of an `_Ending` that the keeper has repeated in the background."""
+
+    verb: str
+    result: Any
+
+
 class ApiPodLeases(AsyncPodLeases):
     """All leases of the pod: those of its annotations, and those acquired through the API."""
 
@@ -42,19 +65,46 @@ class ApiPodLeases(AsyncPodLeases):
     """The leases that `stop` does not release."""
 
     @cached_property
-    def _abandoned(self) -> set[AsyncHeldLease]:
-        """The leases without a TTL that no container uses, and whose release Redis has yet to answer."""
-        return set()
+    def _abandoned(self) -> dict[AsyncHeldLease, _Ending]:
+        """The leases that no container uses, each with the request that ends it, which Redis has yet to answer."""
+        return {}
+
+    @cached_property
+    def _late_answers(self) -> dict[AsyncHeldLease, _LateAnswer]:
+        """The results for containers that repeat their failed requests. The object's next acquire removes them."""
+        return {}
 
     @property
     def interval(self) -> float:
         """Seconds until the next `check`, which is also due when a bound lease expires."""
         seconds_left = [held.lease.expires_in for held in self.held if _is_bound(held.grant) and held.renewing]
+        if self._abandoned:
+            seconds_left.append(IDLE_INTERVAL)
         return min(super().interval, max(MIN_INTERVAL, min(seconds_left, default=inf)))
 
     @cached_property
     def _settling(self) -> asyncio.Lock:
         return asyncio.Lock()
+
+    @cached_property
+    def _ending_abandoned(self) -> asyncio.Lock:
+        return asyncio.Lock()
+
+    async def check(self) -> None:
+        """Do the keeper's periodic work, and repeat the requests that Redis has not answered."""
+        for held in list(self._abandoned):
+            with suppress(KonductorError, TimeoutError):  # a later check tries again
+                await in_time(CALL_TIMEOUT, partial(self._end_abandoned, held))
+        await super().check()
+
+    async def _adopt(self, grant: Grant) -> None:
+        """Take over a grant of an earlier keeper, or go on with its release."""
+        if grant.releasing:
+            self._keep(grant._replace(renewing=False), grant.seconds_left())
+            held = self.entries[-1]
+            self._abandon(held, self._release_of(held))
+        else:
+            await super()._adopt(grant)
 
     async def settle_losses(self) -> None:
         """Ask Redis about the leases in doubt, and report losses. The keeper's check and requests take turns."""
@@ -90,7 +140,7 @@ class ApiPodLeases(AsyncPodLeases):
         """
         with suppress(Unavailable):  # the acquire itself waits for Redis
             await self.settle_doubts(target)
-        await self._release_abandoned(target)
+        await self._make_way(target)
         existing = self.find(target, self.holder(target, holder))
         held = AsyncHeldLease(renewing=existing is None and renew is not False)
         note_lost = partial(self._note_lost, held) if existing is None else None
@@ -130,8 +180,7 @@ class ApiPodLeases(AsyncPodLeases):
         except BaseException as error:
             if is_new:  # Redis may have bound it, and the container will not learn that it has the lease
                 KeptLease(held.lease).give_up_as_bound()
-                self._abandoned.add(held)
-                self.wake()
+                self._abandon(held, self._release_of(held))
             elif isinstance(error, LeaseLost):
                 self._note_lost(held, held.lease)
             raise
@@ -196,12 +245,12 @@ class ApiPodLeases(AsyncPodLeases):
         return lease
 
     async def _check_without_expiry(self, held: AsyncHeldLease) -> None:
-        """Release a lease without a TTL if it is abandoned. Else ask Redis about it, once in each `HEARTBEAT`."""
+        """Ask Redis about a lease without a TTL that a container uses, once in each `HEARTBEAT`."""
+        if held in self._abandoned:
+            return
         with suppress(KonductorError, TimeoutError):  # a later check tries again
             if held.grant.shown:
                 await super()._check_without_expiry(held)
-            elif held in self._abandoned:
-                await in_time(CALL_TIMEOUT, partial(self.release, held))
             elif held.has_expired:  # a minute after `maxHold`
                 self._note_lost(held, held.lease)
             elif boot_ms() - held.checked_ms >= HEARTBEAT:
@@ -209,23 +258,91 @@ class ApiPodLeases(AsyncPodLeases):
                 await in_time(CALL_TIMEOUT, partial(self.renew, held, None))
 
     async def release(self, held: AsyncHeldLease) -> Released:
-        """Release a lease. After `Unavailable`, the keeper goes on trying if no TTL would end the lease."""
+        """Release a lease. After `Unavailable`, the keeper goes on trying."""
         if held in self._left_to_controller:
             return Released.LEFT
-        try:
-            outcome = await super().release(held)
-        except BaseException:
-            if _is_bound(held.grant):
-                self._abandoned.add(held)
-            raise
-        self._abandoned.discard(held)
-        return outcome
+        if held in self._abandoned and held.grant.ref.kind is Kind.ONCE:  # the keeper stops, and tries a last time
+            await self._end_abandoned(held)
+            return Released.RELEASED
+        return cast("Released", await self._end(held, self._release_of(held)))
 
-    async def _release_abandoned(self, target: str) -> None:
-        """Release the abandoned leases of an object, which would block a new request. Raises `Unavailable`."""
-        for held in self.held:
-            if held.grant.object == target and held in self._abandoned:
-                await self.release(held)
+    def _release_of(self, held: AsyncHeldLease) -> _Ending:
+        release = super().release
+
+        async def perform() -> Released:
+            outcome = await release(held)
+            return Released.RELEASED if outcome.was_lost and held.state == RELEASED else outcome
+
+        return _Ending("release", perform)
+
+    async def finish[T](self, held: AsyncHeldLease, verb: str, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
+        """Complete or fail the run of a once by calling `end`, and forget its lease. `verb` says which it is.
+
+        Raises the errors of `end`. After an error the lease is no longer renewed. After `Unavailable` and `NotFound`,
+        the keeper goes on trying.
+        """
+
+        async def perform() -> T:
+            try:
+                result = await end(cast("AsyncRun", held.lease))
+            except KonductorError:
+                held.renewing = False
+                self._save_expiry(held)
+                raise
+            held.state = RELEASED
+            self.entries = [entry for entry in self.entries if entry is not held]
+            self.save()
+            return result
+
+        return cast("T", await self._end(held, _Ending(verb, perform)))
+
+    async def _end(self, held: AsyncHeldLease, ending: _Ending) -> object:
+        """Perform a request that ends a lease, and return its result. It may repeat one that got no answer."""
+        if held in self._abandoned:
+            await self._end_abandoned(held)
+        late_answer = self._late_answers.get(held)
+        if late_answer and late_answer.verb == ending.verb:
+            return late_answer.result
+        try:
+            return await ending.perform()
+        except Unavailable, NotFound, asyncio.CancelledError:
+            self._abandon(held, ending)
+            raise
+
+    def _abandon(self, held: AsyncHeldLease, ending: _Ending) -> None:
+        """Have the keeper's checks repeat a request that ends a lease."""
+        self._abandoned[held] = ending
+        if ending.verb != "complete":  # the next keeper must not let another pod do the finished work again
+            held.grant = held.grant._replace(releasing=True)
+            self.save()
+        self.wake()
+
+    async def _end_abandoned(self, held: AsyncHeldLease) -> None:
+        """Repeat the request that ends an abandoned lease. Raises `Unavailable` and `NotFound`."""
+        async with self._ending_abandoned:
+            ending = self._abandoned.get(held)
+            if ending is None:  # another task has got the answer
+                return
+            try:
+                if held.state != RELEASED:  # else the acquire container of a new sandbox has replaced it
+                    self._late_answers[held] = _LateAnswer(ending.verb, await ending.perform())
+            except LeaseLost, NotHolder, AlreadyDone:  # the run of a once has ended meanwhile
+                held.state = LOST
+                self.save()
+            del self._abandoned[held]
+
+    async def _make_way(self, target: str) -> None:
+        """End the abandoned leases of an object, which would block a new request. Raises `Unavailable`."""
+        for held in list(self._abandoned):
+            if held.grant.object == target:
+                await self._end_abandoned(held)
+        for held in list(self._late_answers):
+            if held.grant.object == target:
+                del self._late_answers[held]
+
+    def ended_late(self, verb: str) -> list[AsyncHeldLease]:
+        """Return the leases that the keeper has ended in the background, for a failed request with this verb."""
+        return [held for held, answer in self._late_answers.items() if answer.verb == verb]
 
     async def stop(self, seconds: float) -> None:
         """Release the leases within `seconds`, except the bound ones that the controller releases at the pod's end.
@@ -258,23 +375,6 @@ class ApiPodLeases(AsyncPodLeases):
         return next(
             (entry for entry in self.held if (entry.grant.object, entry.grant.holder) == (target, holder)), None
         )
-
-    async def finish[T](self, held: AsyncHeldLease, end: Callable[[AsyncRun], Awaitable[T]]) -> T:
-        """Complete or fail the run of a once by calling `end`, and forget its lease.
-
-        Raises the errors of `end`. After an error the lease is no longer renewed, and the call can be repeated until
-        the lease expires.
-        """
-        try:
-            result = await end(cast("AsyncRun", held.lease))
-        except KonductorError:
-            held.renewing = False
-            self._save_expiry(held)
-            raise
-        held.state = RELEASED
-        self.entries.remove(held)
-        self.save()
-        return result
 
 
 def _is_bound(grant: Grant) -> bool:

@@ -307,7 +307,7 @@ def test_a_run_whose_completion_has_failed_can_be_completed_later(sandbox, keepe
         keeper.post("once/migrate", "complete")
     sandbox.server.connected = True
     work(sandbox, keeper, 2 * BEAT)
-    assert is_bound(sandbox, "once/migrate")
+    assert sandbox.k.once("migrate").status().phase == "Done"
     assert keeper.post("once/migrate", "complete")["phase"] == "Done"
 
 
