@@ -85,7 +85,7 @@ class Ownership:
         # In a pod, only Redis could tell that a renewer is needed. On Linux, it is safe to start it this late.
         self._renewer = self._renewer or Renewer(self._app, client.settings, self._script)
         self._renewer.keep(leases)
-        session = self._script.session
+        session = self._script.sessions[-1]  # that of a helper under su ends at once
         return {
             lease.ref: LeaseOwner(
                 f"session/{session}", f"expires in {to_text(lease.ttl_ms)}, renewed while session {session} runs"

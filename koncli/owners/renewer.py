@@ -1,4 +1,4 @@
-"""The process that renews the leases (granted locks) of a script, until the script's session or the leases have ended.
+"""The process that renews the leases (granted locks) of a script, until the script's sessions or the leases have ended.
 
 `renewers.py` starts it. It connects anew for each renewal, so that it keeps no connection or port-forward open.
 """
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.settings.sessions import Session
 
 POLL_S: Final = 0.5
-"""Seconds between two checks of the session and of the leases' files."""
+"""Seconds between two checks of the sessions and of the leases' files."""
 LONGEST_RETRY_PAUSE_S: Final = 5.0
 
 
@@ -101,10 +101,10 @@ def take_on(rows: list[dict[str, Any]]) -> list[Renewal]:
     return renewals
 
 
-def renew_while_running(session: Session, flags: dict[str, str | None], renewals: list[Renewal]) -> None:
-    """Renew leases while a session has a process. `flags` are koncli's options."""
+def renew_while_running(sessions: list[Session], flags: dict[str, str | None], renewals: list[Renewal]) -> None:
+    """Renew leases while any of the sessions has a process. `flags` are koncli's options."""
     try:
-        while renewals and not session.has_ended():
+        while renewals and not all(session.has_ended() for session in sessions):
             for renewal in list(renewals):
                 if renewal.is_due() and not renewal.renew(flags):
                     renewals.remove(renewal)

@@ -55,7 +55,7 @@ class Renewer:
                     with socket.socket(fileno=_CHANNEL) as channel, channel.makefile("rb") as file:
                         renewals = renewer.take_on(marshal.load(file))  # noqa: S302 - our own
                         channel.sendall(b"\n")
-                    renewer.renew_while_running(script.watch_session(), _flags(app, settings), renewals)
+                    renewer.renew_while_running(script.watch_sessions(), _flags(app, settings), renewals)
             finally:
                 if os.getpid() != parent:
                     os._exit(0)

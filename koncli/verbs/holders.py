@@ -139,13 +139,14 @@ def _choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder]) -> str:
 
 
 def _of_nearest_helpers(app: App, leases: Sequence[Holder]) -> list[Holder]:
-    """Return the leases that ended helpers have acquired for the nearest ancestor in this session that has any."""
+    """Return the leases that ended helpers have acquired for the nearest ancestor in this work that has any."""
     ancestors = list(lineage(os.getpid()))
-    session = Script.calling(app.env).session
+    calling_script = Script.calling(app.env)
     by_distance: dict[int, list[Holder]] = {}
     for lease in leases:
         for script in scripts_of(lease.users):
-            if script.session == session and has_ended(script.process) and not script.caller_beside(ancestors):
+            is_ended_helper = has_ended(script.process) and calling_script.is_same_work(script)
+            if is_ended_helper and not script.caller_beside(ancestors):
                 distances = [ancestors.index(caller) for caller in script.running_callers() if caller in ancestors]
                 by_distance.setdefault(min(distances, default=len(ancestors)), []).append(lease)
     return by_distance[min(by_distance)] if by_distance else []

@@ -26,14 +26,14 @@ class Session:
     """A session of this machine. `known_start` is the start time of any process that it has had."""
 
     def __init__(self, session_id: int, known_start: int) -> None:
-        self._id = session_id
+        self.id = session_id
         self._known_start = known_start
         self._last_seen = session_id
         """The process to look at first."""
 
     def has_ended(self) -> bool:
         """Return whether the session has no process left. Return False if that is unknown."""
-        if session_of(self._id) is not None and (leader := read_process(self._id)):
+        if session_of(self.id) is not None and (leader := read_process(self.id)):
             return leader.start > self._known_start  # a later process has got the number
         if self._has(self._last_seen):
             return False
@@ -50,7 +50,7 @@ class Session:
 
     def _has(self, pid: int) -> bool:
         # The ID 0 stands for a session that began outside this container, and `getsid` takes it for this process.
-        return pid > 0 and session_of(pid) == self._id and read_process(pid) is not None
+        return pid > 0 and session_of(pid) == self.id and read_process(pid) is not None
 
 
 def _list_processes() -> list[int]:
