@@ -38,7 +38,7 @@ class Ownership:
         self._has_ttl = ttl is not None
         self._pod = process.owner(app.env)
         calling_process = callers.script(app.env)
-        self._script = Script.of(calling_process) if calling_process else None
+        self._script = Script.of(calling_process, app.env) if calling_process else None
         """The process that has called koncli. None if koncli is a container's own command."""
         self.is_exclusive = bool(self._script) and holder is None and app.settings.holder_is_default
         """True if the holder's other scripts must not share the leases: nobody has chosen a name to share them."""

@@ -3,7 +3,7 @@
 A *script* is the process that has called koncli. It may be a helper or a subshell that exits at once, so its end proves
 nothing: its work has ended only once its Unix session has. Redis records each script that holds a lease under a default
 holder, such as its pod, as the client
-`script-<request>.<process>.<container>.<session>.<ancestors>.<outer sessions>`, without any dots at the end.
+`script-<request>.<process>.<container>.<session>.<ancestors>.<outer sessions>.<build>`, without any dots at the end.
 
 su and sudo may start a helper in a new session, while the script that called them goes on with the work. The session of
 that script is an *outer session* of the helper, whose work has ended only once its outer sessions have too.
@@ -13,6 +13,7 @@ import os
 import re
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from zlib import crc32
 
 from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import MADE_UP_HOLDER
@@ -55,32 +56,36 @@ class Script(NamedTuple):
     """The PIDs of its nearest ancestors in its `sessions`, the parent first."""
     outer_sessions: tuple[int, ...] = ()
     """The IDs of the sessions from which su, sudo or runuser has started its own, the nearest first."""
+    build: str = ""
+    """A checksum of its `BUILD_TAG`, if it has one. All builds of a Jenkins agent have the same session."""
     is_within_exec: bool = False
     """True if the command of a `koncli exec` has started it. Redis does not record that."""
 
     @classmethod
-    def of(cls, process: str) -> Script:
-        """Return a process of this container or host as a script."""
+    def of(cls, process: str, env: Mapping[str, str]) -> Script:
+        """Return a process of this container or host as a script. `env` has the variables that it passes on."""
         pid = callers.pid_of(process)
         session = session_of(pid)
         if session is None:
             session = os.getsid(0)
         ancestors, outer_sessions = _trace_callers(pid, session)
-        return cls(process, container_start(), session, ancestors, outer_sessions)
+        build_tag = env.get("BUILD_TAG")
+        build = f"{crc32(os.fsencode(build_tag)):x}" if build_tag else ""
+        return cls(process, container_start(), session, ancestors, outer_sessions, build)
 
     @classmethod
     def calling(cls, env: Mapping[str, str]) -> Script:
         """Return the script that has called this program, or without one this program itself."""
-        return cls.of(callers.script(env) or callers.this())._replace(is_within_exec=MADE_UP_HOLDER in env)
+        return cls.of(callers.script(env) or callers.this(), env)._replace(is_within_exec=MADE_UP_HOLDER in env)
 
     @classmethod
     def parse(cls, client: str) -> Script | None:
         """Return the script with a client's name, or None for any other client."""
-        name, process, container, session, ancestors, outer_sessions, *_ = (client + "." * 5).split(".")
+        name, process, container, session, ancestors, outer_sessions, build, *_ = (client + "." * 6).split(".")
         if not name.startswith(SCRIPT) or not callers.is_name(process):
             return None
         session_id = int(session) if re.fullmatch(_NUMBER, session) else None
-        return cls(process, container, session_id, _split_ids(ancestors), _split_ids(outer_sessions))
+        return cls(process, container, session_id, _split_ids(ancestors), _split_ids(outer_sessions), build)
 
     def client(self, request: str, *, may_repeat: bool) -> str:
         """Return the script's name as the client of a lease.
@@ -90,8 +95,8 @@ class Script(NamedTuple):
         """
         name = SCRIPT if may_repeat else f"{SCRIPT}-{request[:10]}"
         ancestors = "" if may_repeat else _join_ids(self.ancestors)
-        parts = (name, self.process, self.container, str(self.session), ancestors, _join_ids(self.outer_sessions))
-        return ".".join(parts).rstrip(".")
+        whereabouts = f"{self.process}.{self.container}.{self.session}"
+        return f"{name}.{whereabouts}.{ancestors}.{_join_ids(self.outer_sessions)}.{self.build}".rstrip(".")
 
     @property
     def sessions(self) -> tuple[int, ...]:
@@ -159,6 +164,8 @@ class Script(NamedTuple):
         other = _of_member(client)
         if other is None or other.container != self.container or other.has_ended():
             return ""
+        if self._is_other_build(other):
+            return "a build with another BUILD_TAG"
         if other.session is not None and not self.is_same_work(other):
             return other.describe_work()
         beside = other.caller_beside(list(callers.lineage(os.getpid())))
@@ -167,11 +174,15 @@ class Script(NamedTuple):
         return f"a helper of process {callers.pid_of(beside)}, which still runs"
 
     def is_same_work(self, other: Script) -> bool:
-        """Return whether this script belongs to the `running_session` of another script of this machine.
+        """Return whether this script belongs to the build and the `running_session` of another script of this machine.
 
         A common outer session is not enough: work that one `su` has left behind is not that of the next `su`.
         """
-        return other.running_session() in self.sessions
+        return not self._is_other_build(other) and other.running_session() in self.sessions
+
+    def _is_other_build(self, other: Script) -> bool:
+        """Return whether both scripts have a `build`, and the two differ. sudo drops the variable of a build's step."""
+        return bool(self.build and other.build) and self.build != other.build
 
     def caller_beside(self, lineage: list[str]) -> str:
         """Return the nearest of the `running_callers` if it is not in the `lineage` of another process, else "".

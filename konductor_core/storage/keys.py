@@ -119,10 +119,10 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
         request                   empty once another request has joined the lease, and after a restore
         pod                       outside pods: `/<holder>` within a `koncli exec`, and for a Python program that names
                                   no holder `//process/<host>/<pid>-<start>-<machine>`. So is that of a request
-        client                    for a script under a default holder:
-                                  `script-<request>.<process>.<container>.<session>.<ancestors>.<outer sessions>`,
-                                  without any dots at the end. For a Lease, it has no `-<request>` and no ancestors.
-                                  That of 0.9.0 ends with the container, and that of 0.10.0 with the ancestors
+        client                    for a script under a default holder, `script-<request>` and then
+                                  `.<process>.<container>.<session>.<ancestors>.<outer sessions>.<build>`, without any
+                                  dots at the end. For a Lease, it has no `-<request>` and no ancestors. That of 0.9.0
+                                  ends with the container, and that of 0.10.0 with the ancestors
         grace installation        present once the lease has been bound to its pod
         claim                     present until the waiter has confirmed the grant
         shared member             the lease has members. In place of one pod, the hash then has, for each member,

@@ -10,6 +10,8 @@ import pytest
 from konductor_core.storage import acl
 from konductor_core.storage.source import read_source
 from konductor_core.values.identity import Kind
+from tests.cli.running import KONCLI
+from tests.cli.scripts import define_all, pod_variables, script
 from tests.controller.emulation import pods
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
 from tests.controller.installation.clusters import refusal
@@ -179,3 +181,21 @@ async def test_the_claim_and_the_login_of_the_release_last_through_an_upgrade_an
             async with green.controller() as stranger:
                 await refusal(green, stranger, blue.installation)
         assert len(urls) == 1
+
+
+@pytest.mark.parametrize("holder_is_old", [True, False])
+@pytest.mark.parametrize("lock, unlock", [("mutex lock m", "mutex unlock m"), ("lease acquire l", "lease release l")])
+def test_old_and_new_scripts_of_a_pod_know_each_others_names(
+    past: str, server: Server, tmp_path: Path, lock: str, unlock: str, *, holder_is_old: bool
+) -> None:
+    paths = (past, "") if holder_is_old else ("", past)
+    with koncli(server.url, paths[0], tmp_path) as first, koncli(server.url, paths[1], tmp_path) as second:
+        define_all(first, "1h")
+        for cli in (first, second):
+            cli.env |= pod_variables("uid-1", "ours") | {"BUILD_TAG": "shop-1"}
+            cli.env["PATH"] = f"{Path(KONCLI).parent}:{os.environ['PATH']}"
+        with script(first, f"koncli {lock}") as holding:
+            for line in (lock, unlock):
+                refused = second.shell(f"koncli {line} || exit")
+                assert (refused.code, f"process {holding.pid}, which still runs" in refused.err) == (4, True)
+        assert second.shell(f"koncli {lock} && koncli {unlock}; exit").code == 0

@@ -50,6 +50,23 @@ def test_a_script_that_cannot_be_seen_has_ended_only_if_its_container_has_restar
     assert Script("7-100-abcdef", its, 1).has_ended() == has_ended
 
 
+@pytest.mark.parametrize("outer_sessions", [(), (3, 0)])
+@pytest.mark.parametrize("build", ["", "9e1f"])
+@pytest.mark.parametrize("may_repeat", [False, True])
+def test_a_clients_name_has_the_scripts_sessions_and_build(outer_sessions, build, may_repeat):
+    script = Script("7-100-abcdef", "app:1", 5, (6, 5), outer_sessions, build)
+    recorded = script._replace(ancestors=()) if may_repeat else script
+    assert Script.parse(script.client("0123456789", may_repeat=may_repeat)) == recorded
+
+
+@pytest.mark.parametrize(
+    "client, ancestors", [("script-0123456789.7-100-abcdef.app:1.5.6-5", (6, 5)), ("script.7-100-abcdef.app:1.5", ())]
+)
+def test_a_name_of_format_12_is_that_of_a_script_without_outer_sessions_and_build(client, ancestors):
+    script = Script("7-100-abcdef", "app:1", 5, ancestors)
+    assert (Script.parse(client), script.client("0123456789", may_repeat=not ancestors)) == (script, client)
+
+
 @pytest.mark.parametrize("client", ["", "script", "script..", "script-1.x.y.z", "3f1c.7-100-abc.app:1"])
 def test_other_clients_are_no_scripts(client):
     assert Script.parse(client) is None
