@@ -89,10 +89,12 @@ def begin(app: App, /, name: str, *, wait: bool, timeout: str | None, holder: st
     End the run with complete or fail, as the same holder. `run` does all of that.
     """
     ref = app.target(Kind.ONCE, name)
+    limit = app.limit(timeout, wait=wait)
     with Ownership(app, holder, options["ttl"]) as ownership:
         handle = (ownership.client() if ownership.is_exclusive else app.client()).once(**app.named(ref))
         with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-            lease = handle.begin(timeout=app.limit(timeout, wait=wait), **holder_arguments, **options)
+            limit = ownership.require_owner([ref], limit, progress, must_exist=options["must_exist"])
+            lease = handle.begin(timeout=limit, **holder_arguments, **options)
         owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, "began", owners.get(lease.ref)))
 

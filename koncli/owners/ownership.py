@@ -3,7 +3,7 @@
 A *lease* is a granted lock or permit. koncli exits right after the grant, so it cannot renew the lease itself. In a
 pod, it *binds* the lease: the lease stops expiring, and the controller releases it when the pod has ended. Elsewhere it
 leaves a process behind that renews the lease while the calling script's Unix session has a process. With `--ttl`, it
-does neither.
+does neither. Without a pod, a script and `--ttl`, `ownerless.py` refuses the lease.
 """
 
 import math
@@ -17,7 +17,7 @@ from konductor_core.settings import callers
 from konductor_core.settings.exec_holders import MADE_UP_HOLDER
 from konductor_core.settings.scripts import Script
 from konductor_core.values import process
-from konductor_core.values.durations import SECOND, to_text
+from konductor_core.values.durations import SECOND, timeout_ms, to_text
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from konductor_core.client import Konductor
+    from konductor_core.flows.protocol.steps import Flow, Notify
     from konductor_core.handles.lease import Lease
     from konductor_core.values.identity import ObjectRef
 
@@ -39,7 +40,7 @@ class Ownership:
         self._pod = process.owner(app.env)
         calling_process = callers.script(app.env)
         self._script = Script.of(calling_process, app.env) if calling_process else None
-        """The process that has called koncli. None if koncli is a container's own command."""
+        """The process that has called koncli. None if koncli is the own command of a container or a systemd unit."""
         self.is_exclusive = bool(self._script) and holder is None and app.settings.holder_is_default
         """True if the holder's other scripts must not share the leases: nobody has chosen a name to share them."""
         self._renewer: Renewer | None = None
@@ -52,6 +53,35 @@ class Ownership:
     def __exit__(self, *_error: object) -> None:
         if self._renewer:
             self._renewer.close()
+
+    def require_owner(
+        self, refs: Sequence[ObjectRef], limit: str | float | None, progress: Notify, *, must_exist: bool
+    ) -> str | float | None:
+        """Raise `Denied` if a lease of the objects would expire for lack of an owner. Call this before the acquire.
+
+        `limit` is the command's timeout, as `App.limit` returns it. Returns what is left of it for the acquire.
+        """
+        if self._script or self._has_ttl:
+            return limit
+        from koncli.owners import ownerless
+
+        client = self._app.client(refs[0].namespace)
+        limit_ms = timeout_ms(limit)
+        flow = ownerless.require_owner(refs, lambda: self._is_pod_owner(client), limit_ms, must_exist=must_exist)
+        waited_s = client.driver.run(flow, notify=progress)
+        if limit_ms is None or not waited_s:
+            return limit
+        return max(1, limit_ms - round(waited_s * SECOND)) / SECOND  # 0 would turn the wait into a try
+
+    def _is_pod_owner(self, client: Konductor) -> Flow[bool]:
+        """Return whether koncli runs in a pod to which it can bind the leases of a client."""
+        # After a restart of the container, `koncli exec` makes up another name, and would wait for a bound lease.
+        is_holder_of_exec = self._holder == self._app.env.get(MADE_UP_HOLDER)
+        if not self._pod.uid or is_holder_of_exec:
+            return False
+        from konductor_core.flows.maintenance.installation import is_served
+
+        return (yield from is_served(self._app.env, client.settings, client.namespace))
 
     def client(self, namespace: str | None = None) -> Konductor:
         """Return a client whose leases another koncli process can release."""
@@ -72,16 +102,12 @@ class Ownership:
         if self._script and self.is_exclusive and callers.has_ended(self._script.process):
             raise Denied("the script that has called koncli has ended, so nobody would use or release the lock")
         client = self._app.client(namespace)
-        pod = self._pod
-        # After a restart of the container, `koncli exec` makes up another name, and would wait for a bound lease.
-        is_holder_of_exec = self._holder == self._app.env.get(MADE_UP_HOLDER)
-        if pod.uid and not is_holder_of_exec:
-            from konductor_core.flows.maintenance.installation import is_served
+        if client.driver.run(self._is_pod_owner(client)):
+            return {lease.ref: _bind(client, lease, self._pod) for lease in leases}
+        if not self._script:  # what `require_owner` has read has changed during the wait
+            from koncli.owners import ownerless
 
-            if client.driver.run(is_served(self._app.env, client.settings, client.namespace)):
-                return {lease.ref: _bind(client, lease, pod) for lease in leases}
-        if not self._script:
-            return {}
+            raise ownerless.refusal(leases[0].ref)
         # In a pod, only Redis could tell that a renewer is needed. On Linux, it is safe to start it this late.
         self._renewer = self._renewer or Renewer(self._app, client.settings, self._script)
         self._renewer.keep(leases)

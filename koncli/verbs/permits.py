@@ -83,6 +83,7 @@ def acquire(
     with Ownership(app, holder, options["ttl"]) as ownership:
         handle = app.permits(ref, ownership.client(ref.namespace))
         with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
+            limit = ownership.require_owner([ref], limit, progress, must_exist=options["must_exist"])
             lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
         owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, word, owners.get(lease.ref)))
