@@ -1,7 +1,7 @@
 """Tells whether a Unix session still has a process.
 
-A *session* is all that a terminal, cron job, service or container has started, however deep. Its ID is the PID of its
-first process, the *leader*. The kernel gives that number to no new process while the session has any process left.
+A *session* is all that a terminal, service or container has started, however deep. Its ID is the PID of its first
+process, the *leader*. The kernel gives that number to no new process while the session has any process left.
 """
 
 import os
