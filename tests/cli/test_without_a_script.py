@@ -68,9 +68,10 @@ def test_a_window_and_a_ttl_of_0_need_no_owner(key, host):
 
 
 def test_the_key_of_a_run_is_judged_by_its_resource(host):
-    host.k.semaphore("rate").define(9, window="1h", keyed=True)
-    assert run(host, "acquire semaphore/rate", KONDUCTOR_RUN="monday").code == 0
-    assert is_refused(run(host, "mutex lock keyed", KONDUCTOR_RUN="monday"))
+    host.k.once("nightly").define(keyed=True)
+    host.k.once("endless").define(ttl=0, keyed=True)
+    assert is_refused(run(host, "once begin nightly", KONDUCTOR_RUN="monday"))
+    assert run(host, "once begin endless --force", KONDUCTOR_RUN="monday").code == 0
 
 
 def test_exec_and_once_run_need_no_script(host):
