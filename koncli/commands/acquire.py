@@ -79,7 +79,7 @@ def acquire(
     limit = app.limit(timeout, wait=wait)
     with Ownership(app, holder, options["ttl"]) as ownership:
         with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as holder_arguments:
-            limit = ownership.require_owner(refs, limit, progress, must_exist=options["must_exist"])
+            limit = ownership.prepare(refs, limit, progress, must_exist=options["must_exist"])
             leases = ownership.client().acquire_all(wanted, timeout=limit, **holder_arguments, **options)
         owners = ownership.keep(leases, app.settings.namespace)
     results = []

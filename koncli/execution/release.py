@@ -11,17 +11,19 @@ from typing import TYPE_CHECKING
 
 from koncli.output.formats import message
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, Unavailable
+from konductor_core.flows.acquisition.release_retries import is_worth_retrying
 from konductor_core.handles._sync.leases import Leases
 from konductor_core.values.clock import boottime
 from konductor_core.values.names import TEXT_MAX
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
 
 if TYPE_CHECKING:
+    from koncli.app import App
     from koncli.execution.supervisor import Ended
     from konductor_core.handles._sync.once import Run
 
 TIMEOUT = 10.0
-"""Seconds after which a release without an answer is left to the TTL, unless one call may take longer."""
+"""Seconds after which a release without an answer is left to a background process, unless one call may take longer."""
 MIN_TIMEOUT = 1.0
 """Seconds for the answer even if the leases end sooner: the exit code may depend on it."""
 MAX_TIMEOUT = 3600.0
@@ -68,8 +70,8 @@ class FinalCall(ABC):
         call_timeout = driver.call_timeout if driver.call_timeout < inf else 0.0
         return max(TIMEOUT, call_timeout, driver.servers.failover_timeout)
 
-    def perform(self) -> None:
-        """Make the call, and wait a limited time for it. Print a message if it fails and leases are still held."""
+    def perform(self, app: App) -> None:
+        """Make the call, and wait a limited time for it. If Redis does not answer, go on in the background."""
         # Compute the wait before the thread starts. Redis' answer sets `expires_in` to 0 before the thread has set
         # `outcome`, so a later computation could cut the wait short.
         seconds = max(MIN_TIMEOUT, min(self.timeout, self._seconds_until_last_expiry(), MAX_TIMEOUT))
@@ -83,7 +85,27 @@ class FinalCall(ABC):
         seconds_left = self._seconds_until_last_expiry()
         if self.outcome != RELEASED and not self.lost and seconds_left > 1:
             advice = "release it by hand" if seconds_left == inf else f"the lease ends by itself in {seconds_left:.0f}s"
+            if self._is_unanswered and self._go_on_in_background(app):
+                advice = "a background process goes on trying"
             message(f"{self.label}: could not be released ({self.outcome}); {advice}")
+
+    @property
+    def _is_unanswered(self) -> bool:
+        """True if the call hangs, or has failed for a reason that may pass."""
+        return self.hangs or (isinstance(self.outcome, KonductorError) and is_worth_retrying(self.outcome))
+
+    @property
+    def _stored_result(self) -> str | None:
+        """The result with which the call completes the run of a Once. None for any other call."""
+        return None
+
+    def _go_on_in_background(self, app: App) -> bool:
+        """Leave a process behind for each lease that is still held, and return whether all have started."""
+        from koncli.owners.pending_releases import release_in_background
+
+        held = [lease for lease in self.leases if lease.expires_in]
+        started = [release_in_background(app, lease, lease.expires_in, result=self._stored_result) for lease in held]
+        return all(started)
 
     def _seconds_until_last_expiry(self) -> float:
         """Return the seconds until the last of the leases ends."""
@@ -156,6 +178,10 @@ class Completion(FinalCall):
         """Seconds to wait for an answer. After a success, the rest of the lease: unrecorded work would run again."""
         return self.run.expires_in if self.succeeded else super().timeout
 
+    @property
+    def _stored_result(self) -> str | None:
+        return (self.result or str(self.ended)) if self.succeeded else None
+
     def check(self) -> None:
         """Raise `Unavailable` if the command succeeded, and that could not be recorded."""
         if self.succeeded and self.outcome != RELEASED and not self.lost:
@@ -166,8 +192,8 @@ class Completion(FinalCall):
 
     def _run(self) -> None:
         try:
-            if self.succeeded:
-                self.run.complete(self.result or str(self.ended))
+            if self._stored_result is not None:
+                self.run.complete(self._stored_result)
             else:
                 self.run.fail(str(self.ended or "the run was given up")[:TEXT_MAX])
         except AlreadyDone, LeaseLost:

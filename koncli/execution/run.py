@@ -53,7 +53,7 @@ def run_holding(
 
         ask |= {"amounts": amounts, "ttl": ttl, "timeout": app.limit(timeout)}
         try:
-            release = _acquire(label, supervisor, partial(app.client().acquire_all, **ask), Release)
+            release = _acquire(app, label, supervisor, partial(app.client().acquire_all, **ask), Release)
         except (Denied, Superseded) as error:
             if conflict_exit_code is None:
                 raise
@@ -66,7 +66,7 @@ def run_holding(
             release.note_result(ended)
         finally:
             supervisor.close()
-            release.perform()
+            release.perform(app)
     _exit_as(app, ended, release, path)
 
 
@@ -90,14 +90,14 @@ def run_once(
 
         ask |= {"ttl": ttl, "timeout": app.limit(timeout)}
         begin = partial(app.client().once(**app.named(ref)).begin, **ask)
-        completion = _acquire(label, supervisor, begin, partial(Completion, result=result))
+        completion = _acquire(app, label, supervisor, begin, partial(Completion, result=result))
         leases = completion.leases
         try:
             variables = variables_of(app, leases, ask["holder"])
             completion.ended = supervisor.run(leases, variables, grace_of(grace, leases, label))
         finally:
             supervisor.close()
-            completion.perform()
+            completion.perform(app)
     completion.check()
     _exit_as(app, completion.ended, completion, path)
 
@@ -110,7 +110,7 @@ def _check_and_find_program(app: App, command: tuple[str, ...], grace: str | Non
 
 
 def _acquire[H, F: FinalCall](
-    label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]
+    app: App, label: str, supervisor: Supervisor, acquire: Callable[..., H], end: Callable[[H], F]
 ) -> F:
     """Call `acquire`, and return the `FinalCall` that `end` makes for releasing what is now held.
 
@@ -126,7 +126,7 @@ def _acquire[H, F: FinalCall](
         return end(held)
     except BaseException as error:
         if held is not None:
-            end(held).perform()
+            end(held).perform(app)
         if isinstance(error, KeyboardInterrupt) and supervisor.has_terminal:
             message("interrupted")
             _die_of_interrupt()

@@ -5,6 +5,7 @@ A Once stands for work that must succeed only once, such as a migration. The pro
 """
 
 import sys
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -30,15 +31,20 @@ from koncli.owners.ownership import Ownership
 from koncli.owners.renewers import notify_release
 from koncli.verbs.holders import acting, asking, ending_client
 from koncli.verbs.kind_group import kind_group
+from koncli.verbs.late_releases import repeated_if_unanswered
 from koncli.verbs.permits import add_create, add_renew
 from konductor_core.errors import AlreadyDone, Denied, KonductorError
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_text
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from koncli.app import App
     from konductor_core.flows.opening.onces import Completed
+    from konductor_core.handles._sync.once import Once
     from konductor_core.models import OnceStatus
+    from konductor_core.values.identity import ObjectRef
 
 once = kind_group(Kind.ONCE, "Onces are work that one process does once, while the others wait until it is done.")
 
@@ -93,7 +99,7 @@ def begin(app: App, /, name: str, *, wait: bool, timeout: str | None, holder: st
     with Ownership(app, holder, options["ttl"]) as ownership:
         handle = (ownership.client() if ownership.is_exclusive else app.client()).once(**app.named(ref))
         with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-            limit = ownership.require_owner([ref], limit, progress, must_exist=options["must_exist"])
+            limit = ownership.prepare([ref], limit, progress, must_exist=options["must_exist"])
             lease = handle.begin(timeout=limit, **holder_arguments, **options)
         owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, "began", owners.get(lease.ref)))
@@ -110,11 +116,8 @@ add_renew(once, Kind.ONCE, example="koncli once renew schema-migration --ttl 30m
 @click.pass_obj
 def complete(app: App, name: str, result: str, holder: str | None, token: int | None) -> None:
     """Mark it as done: exit 4 if another process has done it or runs it, 6 if the lease to run it has ended."""
-    ref = app.target(Kind.ONCE, name)
-    handle = ending_client(app, ref, holder, token).once(**app.named(ref))
-    with acting(app, ref, holder) as holder_name:
+    with _ending(app, name, holder, token, result) as (ref, handle, holder_name):
         completion: Completed = handle.complete(holder_name, token, result=result)
-    notify_release(app, ref.namespace, ref.id, holder_name)
     repeat_remark = "" if completion.counted else " (recorded before)"
     fields: dict[str, object] = {"phase": "Done", "executor": completion.executor, "counted": completion.counted}
     app.report(ref, f"{ref.id} is done by {completion.executor}{repeat_remark}", fields)
@@ -128,11 +131,8 @@ def complete(app: App, name: str, result: str, holder: str | None, token: int | 
 @click.pass_obj
 def fail(app: App, name: str, reason: str, holder: str | None, token: int | None) -> None:
     """Mark the run as failed, so that the next waiter runs it."""
-    ref = app.target(Kind.ONCE, name)
-    handle = ending_client(app, ref, holder, token).once(**app.named(ref))
-    with acting(app, ref, holder) as holder_name:
+    with _ending(app, name, holder, token) as (ref, handle, holder_name):
         handle.fail(holder_name, token, reason=reason)
-    notify_release(app, ref.namespace, ref.id, holder_name)
     app.report(ref, f"{holder_name} failed to do {ref.id}", {"phase": "Pending", "failedBy": holder_name})
 
 
@@ -163,6 +163,18 @@ def wait(app: App, *, name: str, timeout: str | None, must_exist: bool) -> None:
             .wait(timeout=app.limit(timeout), must_exist=must_exist, on_progress=progress)
         )
     app.report(ref, f"{ref.id} is {done.summary}", {"phase": "Done", "executor": done.executor})
+
+
+@contextmanager
+def _ending(
+    app: App, name: str, holder: str | None, token: int | None, result: str | None = None
+) -> Iterator[tuple[ObjectRef, Once, str]]:
+    """Yield the Once, its handle and the holder for a block that completes the run with a `result`, or fails it."""
+    with repeated_if_unanswered(app, app.ref(Kind.ONCE, name), holder, token, result=result):
+        ref = app.target(Kind.ONCE, name)
+        with acting(app, ref, holder) as holder_name:
+            yield ref, ending_client(app, ref, holder, token).once(**app.named(ref)), holder_name
+    notify_release(app, ref, holder_name)
 
 
 def _describe_execution(status: OnceStatus) -> str:

@@ -7,10 +7,10 @@ does neither. Without a pod, a script and `--ttl`, `ownerless.py` refuses the le
 """
 
 import math
-from contextlib import suppress
 from typing import TYPE_CHECKING, Self
 
 from koncli.output.permits import LeaseOwner
+from koncli.owners.pending_releases import await_releases, release_in_background
 from koncli.owners.renewers import Renewer
 from konductor_core.errors import Denied, KonductorError
 from konductor_core.settings import callers
@@ -54,24 +54,24 @@ class Ownership:
         if self._renewer:
             self._renewer.close()
 
-    def require_owner(
+    def prepare(
         self, refs: Sequence[ObjectRef], limit: str | float | None, progress: Notify, *, must_exist: bool
     ) -> str | float | None:
-        """Raise `Denied` if a lease of the objects would expire for lack of an owner. Call this before the acquire.
+        """Await the objects' pending releases, and raise `Denied` if a lease would expire for lack of an owner.
 
-        `limit` is the command's timeout, as `App.limit` returns it. Returns what is left of it for the acquire.
+        Call this before the acquire. `limit` is the command's timeout, as `App.limit` returns it. Returns what is left
+        of it for the acquire.
         """
+        limit = _after(limit, await_releases(self._app, refs, timeout_ms(limit), progress))
         if self._script or self._has_ttl:
             return limit
         from koncli.owners import ownerless
 
         client = self._app.client(refs[0].namespace)
-        limit_ms = timeout_ms(limit)
-        flow = ownerless.require_owner(refs, lambda: self._is_pod_owner(client), limit_ms, must_exist=must_exist)
-        waited_s = client.driver.run(flow, notify=progress)
-        if limit_ms is None or not waited_s:
-            return limit
-        return max(1, limit_ms - round(waited_s * SECOND)) / SECOND  # 0 would turn the wait into a try
+        flow = ownerless.require_owner(
+            refs, lambda: self._is_pod_owner(client), timeout_ms(limit), must_exist=must_exist
+        )
+        return _after(limit, client.driver.run(flow, notify=progress))
 
     def _is_pod_owner(self, client: Konductor) -> Flow[bool]:
         """Return whether koncli runs in a pod to which it can bind the leases of a client."""
@@ -104,7 +104,7 @@ class Ownership:
         client = self._app.client(namespace)
         if client.driver.run(self._is_pod_owner(client)):
             return {lease.ref: _bind(client, lease, self._pod) for lease in leases}
-        if not self._script:  # what `require_owner` has read has changed during the wait
+        if not self._script:  # what `prepare` has read has changed during the wait
             from koncli.owners import ownerless
 
             raise ownerless.refusal(leases[0].ref)
@@ -121,13 +121,25 @@ class Ownership:
 
     def _give_back(self, leases: Sequence[Lease]) -> None:
         """Release after a failure, or the script's next attempt would be refused. A repeat keeps what it had before."""
+        from konductor_core.flows.acquisition.release_retries import is_worth_retrying
         from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 
         for lease in leases:
             if self.is_exclusive and not lease.ref.startswith(f"{Kind.LEASE.key}/"):
                 lease.limit = CLEANUP_TIMEOUT
-                with suppress(KonductorError):
+                try:
                     lease.release()
+                except KonductorError as error:
+                    if is_worth_retrying(error):
+                        release_in_background(self._app, lease, math.inf)  # Redis may have bound it
+
+
+def _after(limit: str | float | None, waited_s: float) -> str | float | None:
+    """Return what is left of a timeout. A try stays a try, and a wait stays a wait."""
+    limit_ms = timeout_ms(limit)
+    if not limit_ms or not waited_s:
+        return limit
+    return max(1, limit_ms - round(waited_s * SECOND)) / SECOND
 
 
 def renew(app: App, ref: ObjectRef, holder: str, token: int | None, ttl: str | None) -> Lease:
@@ -135,6 +147,7 @@ def renew(app: App, ref: ObjectRef, holder: str, token: int | None, ttl: str | N
 
     The TTL of such a lease may be as long as `maxHold` itself, so a renewal would otherwise double that limit.
     """
+    await_releases(app, [ref], 0)  # a pending release would end the lease right after its renewal
     lease = app.permits(ref).renew(holder=holder, token=token, ttl=ttl)
     if ttl is None and lease.ttl_ms and process.owner(app.env).uid:
         from konductor_core.flows.acquisition import max_hold

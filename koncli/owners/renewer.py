@@ -7,6 +7,7 @@ import fcntl
 import os
 import time
 from contextlib import closing, suppress
+from stat import S_IRUSR
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.app import App
@@ -27,14 +28,24 @@ LONGEST_RETRY_PAUSE_S: Final = 5.0
 class Renewal:
     """The renewal of one lease. `target` has the kind, the name and the key of its object.
 
-    It locks the file at `path`, and raises `BlockingIOError` if another renewer has done so.
+    It locks the file at `path` and writes the `description` there. It raises `BlockingIOError` if another renewer has
+    locked that file.
     """
 
     def __init__(
-        self, *, target: list[str], holder: str, token: int, member: str, ttl_ms: int, left_s: float, path: str
+        self,
+        *,
+        target: list[str],
+        holder: str,
+        token: int,
+        member: str,
+        ttl_ms: int,
+        left_s: float,
+        path: str,
+        description: str,
     ) -> None:
         self._target, self._holder, self._token, self._member = target, holder, token, member
-        self._path, self._lock = path, _lock_file(path)
+        self._path, self._lock = path, _lock_file(path, description)
         self._note_end(boottime() + left_s, ttl_ms)
 
     def _note_end(self, deadline: float, ttl_ms: int) -> None:
@@ -43,12 +54,14 @@ class Renewal:
         self.due = deadline - self._ttl_s * 2 / 3
         """When to renew next, by the boot clock."""
 
-    def is_due(self) -> bool:
-        """Return whether it is time to renew. It is once after a release has deleted the file."""
-        if self._lock is not None and os.fstat(self._lock).st_nlink == 0:
+    def renew_if_due(self, flags: dict[str, str | None]) -> bool:
+        """Renew the lease if it is time, or a release has deleted the file. Return whether it needs more renewals."""
+        file_status = None if self._lock is None else os.fstat(self._lock)
+        if file_status and file_status.st_nlink == 0:
             self._lock = None
-            return True
-        return boottime() >= self.due
+            is_stopped = not file_status.st_mode & S_IRUSR  # by `stop_renewer`
+            return not is_stopped and self.renew(flags)
+        return boottime() < self.due or self.renew(flags)
 
     def renew(self, flags: dict[str, str | None]) -> bool:
         """Renew the lease once, and return whether it needs further renewals. `flags` are koncli's options."""
@@ -79,8 +92,8 @@ class Renewal:
                 os.unlink(self._path)  # noqa: PTH108 - pathlib is slow to import
 
 
-def _lock_file(path: str) -> int | None:
-    """Create a file, lock it and return its descriptor. Raises `BlockingIOError` if another process has locked it.
+def _lock_file(path: str, description: str) -> int | None:
+    """Create and lock a file, and return its descriptor. Raises `BlockingIOError` if another process has locked it.
 
     Return None if the file cannot be created, as in a read-only container. The lease needs a renewer all the same.
     """
@@ -89,6 +102,8 @@ def _lock_file(path: str) -> int | None:
     except OSError:
         return None
     fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    with suppress(OSError):  # the disk is full
+        os.ftruncate(descriptor, os.write(descriptor, description.encode()))
     return descriptor
 
 
@@ -106,7 +121,7 @@ def renew_while_running(sessions: list[Session], flags: dict[str, str | None], r
     try:
         while renewals and not all(session.has_ended() for session in sessions):
             for renewal in list(renewals):
-                if renewal.is_due() and not renewal.renew(flags):
+                if not renewal.renew_if_due(flags):
                     renewals.remove(renewal)
                     renewal.end()
             next_due = min((renewal.due for renewal in renewals), default=0.0)

@@ -2,35 +2,35 @@
 
 A renewer is a fork of koncli, so it goes on after a tool such as `uvx` has deleted koncli's files.
 
-It locks an empty file in the temporary directory for each of its leases. That shows a second renewer, as after a
+It locks a file in the temporary directory for each of its leases. That shows a second renewer, as after a
 repeated acquire, that it is not needed. A release deletes the file, which has the renewer check its lease at once, and
 so exit. Otherwise a loop that locks and unlocks would leave hundreds of renewers that wait for their first renewal.
+The file describes the lease, so that a release that Redis does not answer can find the renewer, and stop it.
 """
 
-import gc
 import marshal
 import os
 import signal
 import socket
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 from zlib import crc32
 
-from koncli.renewer_name import RENEWER, name_this_process
+from koncli.owners.detaching import KEPT_DESCRIPTOR, detach
+from koncli.renewer_name import RENEWER
 from konductor_core.errors import Unavailable
+from konductor_core.values import process
+from konductor_core.values.members import split_member
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from koncli.app import App
     from konductor_core.handles.lease import Lease
+    from konductor_core.models import Holder
     from konductor_core.settings.config import Settings
     from konductor_core.settings.scripts import Script
-
-_CHANNEL: Final = 3
-"""The descriptor on which a renewer gets its leases."""
-_DESCRIPTORS: Final = 65_536
-"""How many descriptors it closes. The system's own limit may be infinite."""
+    from konductor_core.values.identity import ObjectRef
 
 
 class Renewer:
@@ -51,8 +51,8 @@ class Renewer:
             try:
                 self._pid = os.fork()
                 if self._pid == 0:
-                    _detach(other_end.fileno())
-                    with socket.socket(fileno=_CHANNEL) as channel, channel.makefile("rb") as file:
+                    detach(other_end.fileno())
+                    with socket.socket(fileno=KEPT_DESCRIPTOR) as channel, channel.makefile("rb") as file:
                         renewals = renewer.take_on(marshal.load(file))  # noqa: S302 - our own
                         channel.sendall(b"\n")
                     renewer.renew_while_running(script.watch_sessions(), _flags(app, settings), renewals)
@@ -65,8 +65,9 @@ class Renewer:
         _, _, machine = self._script.process.rpartition("-")
         rows = []
         for lease in leases:
-            prefix = _file_prefix(self._app, self._namespace, lease.ref, lease.holder)
+            prefix = _holder_prefix(self._app, self._namespace, lease.ref, lease.holder)
             state = lease._state  # noqa: SLF001 - our own
+            facts = (f"{self._namespace} {lease.ref}", lease.holder, lease.token, lease.permits, " ".join(lease.slots))
             rows.append(
                 {
                     "target": [state.keys.kind.value, state.keys.name, state.keys.key],
@@ -76,6 +77,7 @@ class Renewer:
                     "ttl_ms": lease.ttl_ms,
                     "left_s": lease.expires_in,
                     "path": f"{prefix}{lease.token}-{self._script.session}-{machine}",
+                    "description": "\n".join(map(str, (*facts, state.member or ""))),
                 }
             )
         with suppress(ConnectionError):
@@ -96,37 +98,60 @@ class Renewer:
                 os.waitpid(self._pid, 0)
 
 
-def _detach(channel: int) -> None:
-    """Leave the caller's session, and close all files but the `channel`, which becomes `_CHANNEL`.
-
-    `$(koncli …)` and CI runners wait until all writers have closed their pipes.
-    """
-    os.setsid()
-    for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(signum, signal.SIG_DFL)
-    gc.freeze()  # or a collected object of koncli would close a descriptor that has got another use
-    os.dup2(channel, _CHANNEL)
-    nothing = os.open(os.devnull, os.O_RDWR)
-    for stream in range(_CHANNEL):
-        os.dup2(nothing, stream)
-    os.closerange(_CHANNEL + 1, _DESCRIPTORS)
-    with suppress(OSError):
-        name_this_process()
-
-
-def notify_release(app: App, namespace: str, ref: str, holder: str) -> None:
+def notify_release(app: App, ref: ObjectRef, holder: str) -> None:
     """Have this machine's renewers of a holder's lease check at once whether that lease has ended."""
-    folder, prefix = os.path.split(_file_prefix(app, namespace, ref, holder))
-    with suppress(OSError):  # they notice the release at their next renewal
-        for entry in list(os.scandir(folder)):
-            if entry.name.startswith(prefix):
-                os.unlink(entry.path)  # noqa: PTH108 - pathlib is slow to import
+    for path in _files(_holder_prefix(app, ref.namespace, ref.id, holder)):
+        with suppress(OSError):  # the renewer notices the release at its next renewal
+            os.unlink(path)  # noqa: PTH108 - pathlib is slow to import
 
 
-def _file_prefix(app: App, namespace: str, ref: str, holder: str) -> str:
-    """Return the beginning of the paths of a lease's files. Their ends have the token, so a collision does no harm."""
-    checksum = crc32(f"{namespace} {ref} {holder}".encode())
+def renewed_leases(app: App, ref: ObjectRef) -> dict[str, Holder]:
+    """Return the leases of an object that this user's renewers keep, by the paths of their files, the oldest first."""
+    from konductor_core.models import Holder, LeaseMember
+
+    leases = {}
+    for path in _files(_object_prefix(app, ref.namespace, ref.id)):
+        with suppress(OSError, ValueError):  # the renewer has just ended, or could not write its file
+            if os.lstat(path).st_uid != os.geteuid():
+                continue
+            lease_ref, holder, token, permits, slots, member = process.read(path).split("\n")
+            if lease_ref == f"{ref.namespace} {ref.id}":
+                leases[path] = Holder(
+                    holder=holder,
+                    permits=int(permits),
+                    slots=tuple(slots.split()),
+                    token=int(token),
+                    since_ms=0,
+                    members=(LeaseMember(**split_member(member)),),
+                )
+    return dict(sorted(leases.items(), key=lambda item: item[1].token))
+
+
+def stop_renewer(path: str) -> None:
+    """Have the renewer of the lease with this file stop at once, whether or not Redis still has the lease."""
+    with suppress(OSError):
+        os.chmod(path, 0)  # noqa: PTH101
+        os.unlink(path)  # noqa: PTH108
+
+
+def _files(prefix: str) -> list[str]:
+    """Return the paths that begin with a prefix."""
+    folder, name_prefix = os.path.split(prefix)
+    try:
+        return [entry.path for entry in os.scandir(folder) if entry.name.startswith(name_prefix)]
+    except OSError:
+        return []
+
+
+def _object_prefix(app: App, namespace: str, ref: str) -> str:
+    """Return the beginning of the paths of the files of an object's leases."""
+    checksum = crc32(f"{namespace} {ref}".encode())
     return f"{app.env.get('TMPDIR') or '/tmp'}/{RENEWER}-{checksum:08x}-"  # noqa: S108 - tempfile is slow to import
+
+
+def _holder_prefix(app: App, namespace: str, ref: str, holder: str) -> str:
+    """Return the beginning of the paths of a lease's files. Their ends have the token, so a collision does no harm."""
+    return f"{_object_prefix(app, namespace, ref)}{crc32(holder.encode()):08x}-"
 
 
 def _flags(app: App, settings: Settings) -> dict[str, str | None]:

@@ -7,14 +7,13 @@ so the error of a refused command names the present holders.
 `settings.holder_is_shared` is true in that case: the settings have only the host's name, which all its processes share.
 """
 
-import os
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from koncli.output.ended_scripts import describe_ended_scripts
 from koncli.output.formats import message
 from konductor_core.errors import Denied, LeaseLost, NotFound, NotHolder, Unavailable, WaitTimeout, WouldBlock
-from konductor_core.settings.callers import has_ended, lineage, this
+from konductor_core.settings.callers import has_ended
 from konductor_core.settings.exec_holders import ExecHolders
 from konductor_core.settings.scripts import Script, scripts_of
 from konductor_core.values import process
@@ -83,19 +82,23 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
 
     Outside pods, if the calling process has no lease, the command acts for an ended process of this host that has one.
     """
-    holder = holder or _holder_of_exec(app, [ref])
-    if holder is not None or not app.settings.holder_is_shared:
-        yield app.permits(ref).holder_name(holder or app.holder)
+    if known_holder := holder_without_leases(app, ref, holder):
+        yield app.permits(ref).holder_name(known_holder)
         return
     leases = _read_holders(app, ref)
     holders = [lease.holder for lease in leases]
-    chosen = _choose_holder(app, ref, leases)
+    chosen = choose_holder(app, ref, leases, Script.calling(app.env))
     try:
         yield chosen
     except (NotHolder, LeaseLost) as error:
         if holders and chosen not in holders:
             error.hint = f"{_describe_holders(ref, leases)}: --holder {holders[0]} acts for it"
         raise
+
+
+def holder_without_leases(app: App, ref: ObjectRef, holder: str | None) -> str | None:
+    """Return the holder for which a command acts, or None if `choose_holder` must find it among the leases."""
+    return holder or _holder_of_exec(app, [ref]) or (None if app.settings.holder_is_shared else app.holder)
 
 
 def releaser_of(app: App, holder: str | None, token: int | None) -> Releaser:
@@ -117,16 +120,17 @@ def ending_client(app: App, ref: ObjectRef, holder: str | None, token: int | Non
     return client.as_pod(sharing=script) if script else client
 
 
-def _choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder]) -> str:
-    """Return the holder of the one of an object's `leases` for which this process acts, else the default holder."""
+def choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder], calling_script: Script) -> str:
+    """Return the holder of the one of an object's `leases` for which a script acts, else the default holder."""
     holders = [lease.holder for lease in leases]
     # A shell that has replaced itself by koncli, as `sh -c 'koncli …; koncli …'` does, is now this very process.
-    own = [name for caller in (this(), _process_of(app.holder)) for name in holders if _process_of(name) == caller]
+    callers = (*calling_script.lineage[:1], _process_of(app.holder))
+    own = [name for caller in callers for name in holders if _process_of(name) == caller]
     # A script within koncli exec may have acquired the object with --holder "$KONDUCTOR_HOLDER".
     own += [name for name in ExecHolders.read(app.env).names if name in holders]
     if own:
         return own[0]
-    of_helpers = _of_nearest_helpers(app, leases)
+    of_helpers = _of_nearest_helpers(calling_script, leases)
     if len({(lease.permits, lease.slots) for lease in of_helpers}) > 1:
         raise NotHolder(
             f"several helpers of this script have acquired different permits: {_describe_holders(ref, of_helpers)}",
@@ -138,10 +142,9 @@ def _choose_holder(app: App, ref: ObjectRef, leases: Sequence[Holder]) -> str:
     return next((lease.holder for lease in (*of_helpers, *ended)), app.holder)
 
 
-def _of_nearest_helpers(app: App, leases: Sequence[Holder]) -> list[Holder]:
+def _of_nearest_helpers(calling_script: Script, leases: Sequence[Holder]) -> list[Holder]:
     """Return the leases that ended helpers have acquired for the nearest ancestor in this work that has any."""
-    ancestors = list(lineage(os.getpid()))
-    calling_script = Script.calling(app.env)
+    ancestors = calling_script.lineage
     by_distance: dict[int, list[Holder]] = {}
     for lease in leases:
         for script in scripts_of(lease.users):

@@ -33,6 +33,7 @@ from koncli.owners.ownership import renew as renew_lease
 from koncli.owners.renewers import notify_release
 from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking, releaser_of
+from koncli.verbs.late_releases import repeated_if_unanswered
 from koncli.verbs.stopped_holders import announce_stops
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.guests import holder_in, split_guest
@@ -83,7 +84,7 @@ def acquire(
     with Ownership(app, holder, options["ttl"]) as ownership:
         handle = app.permits(ref, ownership.client(ref.namespace))
         with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as holder_arguments:
-            limit = ownership.require_owner([ref], limit, progress, must_exist=options["must_exist"])
+            limit = ownership.prepare([ref], limit, progress, must_exist=options["must_exist"])
             lease = handle.take(permits, timeout=limit, **holder_arguments, **options)
         owners = ownership.keep([lease], ref.namespace)
     app.report(ref, *grant_shown(ref, lease, word, owners.get(lease.ref)))
@@ -151,8 +152,8 @@ def release(
     from konductor_core.flows.protocol.objects import keys_of
     from konductor_core.flows.protocol.script_calls import KeptByOthers
 
-    outcome = ""
-    with acting(app, ref, holder) as holder_name:
+    with repeated_if_unanswered(app, ref, holder, token) as note_holder, acting(app, ref, holder) as holder_name:
+        note_holder(holder_name)
         try:
             flow = permits.release(keys_of(ref), holder_name, token, by=releaser_of(app, holder, token))
             outcome = str(app.client(ref.namespace).driver.run(flow))
@@ -160,9 +161,8 @@ def release(
             outcome = "not-held" if isinstance(error, NotFound) else "kept"
             if not ignore_not_held:
                 raise
-        finally:
-            if outcome != "kept":
-                notify_release(app, ref.namespace, ref.id, holder_name)
+        if outcome != "kept":
+            notify_release(app, ref, holder_name)
         return release_shown(ref, holder=holder_name, outcome=outcome, word=word, ignore_not_held=ignore_not_held)
 
 

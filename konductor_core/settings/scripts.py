@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 from zlib import crc32
 
 from konductor_core.settings import callers
-from konductor_core.settings.exec_holders import MADE_UP_HOLDER
 from konductor_core.settings.sessions import Session, session_of
 from konductor_core.values.members import REPEATING_SCRIPT, SCRIPT, split_member
 from konductor_core.values.process import container_start
@@ -58,8 +57,8 @@ class Script(NamedTuple):
     """The IDs of the sessions from which su, sudo or runuser has started its own, the nearest first."""
     build: str = ""
     """A checksum of its `BUILD_TAG`, if it has one. All builds of a Jenkins agent have the same session."""
-    is_within_exec: bool = False
-    """True if the command of a `koncli exec` has started it. Redis does not record that."""
+    lineage: tuple[str, ...] = ()
+    """Only of the script that is `calling`: the names of this program and of its ancestors. Redis lacks that."""
 
     @classmethod
     def of(cls, process: str, env: Mapping[str, str]) -> Script:
@@ -76,7 +75,8 @@ class Script(NamedTuple):
     @classmethod
     def calling(cls, env: Mapping[str, str]) -> Script:
         """Return the script that has called this program, or without one this program itself."""
-        return cls.of(callers.script(env) or callers.this(), env)._replace(is_within_exec=MADE_UP_HOLDER in env)
+        script = cls.of(callers.script(env) or callers.this(), env)
+        return script._replace(lineage=tuple(callers.lineage(os.getpid())))
 
     @classmethod
     def parse(cls, client: str) -> Script | None:
@@ -168,7 +168,7 @@ class Script(NamedTuple):
             return "a build with another BUILD_TAG"
         if other.session is not None and not self.is_same_work(other):
             return other.describe_work()
-        beside = other.caller_beside(list(callers.lineage(os.getpid())))
+        beside = other.caller_beside(self.lineage)
         if beside in {"", other.process}:
             return beside and other.describe_work()
         return f"a helper of process {callers.pid_of(beside)}, which still runs"
@@ -184,7 +184,7 @@ class Script(NamedTuple):
         """Return whether both scripts have a `build`, and the two differ. sudo drops the variable of a build's step."""
         return bool(self.build and other.build) and self.build != other.build
 
-    def caller_beside(self, lineage: list[str]) -> str:
+    def caller_beside(self, lineage: tuple[str, ...]) -> str:
         """Return the nearest of the `running_callers` if it is not in the `lineage` of another process, else "".
 
         An orphan has lost its ancestors, and may be the script's own work. Only the script itself counts against it.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from koncli.app import App
 from koncli.execution.release import Release
 from tests.cli.execution.commands import HOLD, in_a_session, noted, started, witness
 from tests.cli.running import KONCLI, PATIENCE, Running
@@ -98,7 +99,7 @@ def test_it_releases_although_it_can_read_no_more_files(s: Cli) -> None:
 def test_it_releases_although_no_thread_can_start(s: Cli) -> None:
     release = Release(s.k.acquire_all({"semaphore/s": 1}))
     with full_of_threads():
-        release.perform()
+        release.perform(App())
     assert s.k.semaphore("s").status().in_use == 0
 
 

@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from koncli.app import App
 from koncli.execution.release import RELEASED, TIMEOUT, Completion, Release
 from koncli.execution.supervisor import Ended
 from konductor_core import Unavailable
@@ -13,7 +14,7 @@ from konductor_core.flows.acquisition.release_retries import ReleaseRetry
 def seconds_awaited(final):
     """Return the timeout of the wait for a thread that gets Redis' answer before that wait begins."""
     final._thread = Mock(start=final._run)
-    final.perform()
+    final.perform(App())
     return final._thread.join.call_args.args[0]
 
 
@@ -39,7 +40,7 @@ def perform_without_first_answer(leases, monkeypatch):
     monkeypatch.setattr(leases, "release", Mock(side_effect=Unavailable("cannot reach Redis", passing=True)))
     leases[0]._retry = ReleaseRetry(leases[0]._state, [], "", now=0.0)
     release = Release(leases)
-    release.perform()
+    release.perform(App())
     return release
 
 

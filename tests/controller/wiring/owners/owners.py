@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 import fakeredis
 
 from koncli.app import App
+from koncli.owners import pending_releases
 from koncli.verbs import permits
 from konductor_core import Konductor
 from konductor_core.aio import AsyncKonductor
@@ -50,6 +51,10 @@ class Pod:
         self.env |= {"KONDUCTOR_POD_UID": UID, "KONDUCTOR_RETRIES": "0", process.INSTALLATION: OURS}
         for name, value in self.env.items():
             monkeypatch.setenv(name, value)
+        self._attempts = []
+        monkeypatch.setattr(
+            pending_releases, "keep_trying", lambda _app, _ref, attempt, **_: self._attempts.append(attempt)
+        )
         monkeypatch.setattr(time, "clock_gettime", lambda _: 1_000 + world.now)
         monkeypatch.setattr(init_containers, "Konductor", lambda settings: Konductor(world.redis, settings=settings))
 
@@ -74,6 +79,12 @@ class Pod:
             return
         with self.koncli() as app:
             permits.release(app, lock, self.holder, word="unlocked", ignore_not_held=False)
+
+    def run_background(self):
+        """Make the attempts of the processes that koncli has left behind."""
+        with self.koncli() as app:
+            while self._attempts:
+                self._attempts.pop()(app.client())
 
     def shown_state(self):
         return self._volume.read(grant_folder(ref(self.lock)), "state").strip()
@@ -142,7 +153,7 @@ async def script(pod):
     """Do what `koncli mutex lock` does."""
     pod.world.add_pod("p", APP, RUNNING)
     with pod.koncli() as app:
-        permits.acquire(app, ref(pod.lock), "locked", permits=1, timeout="0", holder=None, ttl=None)
+        permits.acquire(app, ref(pod.lock), "locked", permits=1, timeout="0", holder=None, ttl=None, must_exist=False)
 
 
 async def local_api(pod):

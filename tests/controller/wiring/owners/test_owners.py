@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
-from konductor_core import NotFound, WouldBlock
+from konductor_core import NotFound, Unavailable, WouldBlock
 from konductor_core.pods.annotations import STOPPED
 from tests.controller.wiring.bound import EXITED
 from tests.controller.wiring.owners.owners import CRASHED, JOB_UID, OWNERS, Pod
@@ -202,7 +202,18 @@ async def released_by_its_own_pod(cluster):
     await cluster.pod.release()
 
 
-RELEASES = [released_by_its_own_pod]
+async def redis_away_during_the_release(cluster):
+    world = cluster.world
+    world.store.is_down, world.server.connected = True, False
+    with pytest.raises(Unavailable):
+        await cluster.pod.release()
+    await world.wait(LONG)
+    world.store.is_down, world.server.connected = False, True
+    await cluster.replica.reconnect()
+    cluster.pod.run_background()
+
+
+RELEASES = [released_by_its_own_pod, redis_away_during_the_release]
 
 
 @pytest.mark.parametrize("event", RELEASES)
@@ -213,6 +224,9 @@ async def test_a_pod_that_has_released_runs_on_and_no_restore_brings_its_lock_ba
         await event(cluster)
         await cluster.pass_time()
         assert pod.shown_state() == ("released" if pod.has_sidecar and not pod.has_api else "")
+        if pod.has_job:  # a hold outlasts the shares of its pods
+            world.handle(pod.lock).force_release(pod.holder)
+            await cluster.pass_time()
         await lose_data(world)
         await cluster.replica.reconnect()
         for _ in range(LONG // TRY_EVERY):
