@@ -26,6 +26,7 @@ from konductor_core.check import (
     sharing,
     start_in_turn,
     success_policy,
+    surplus_pods,
     wait_for,
 )
 from konductor_core.check.documents import Document
@@ -69,6 +70,7 @@ _FINDING_SEARCHES: Final = (
     start_in_turn.locks_of_awaited_apps,
     locks.cut_short,
     early_starts.barriers_between_cron_jobs,
+    surplus_pods.too_many_pods,
 )
 """The searches for findings. Simple causes come first, because later searches leave out the objects that earlier ones
 have reported."""

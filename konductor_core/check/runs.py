@@ -79,7 +79,7 @@ def opens_early(search: Search) -> None:
         steps = [pipeline.workloads[index].steps[step_index] for index, step_index in pipeline.sources.get(ref, ())]
         count = reach.arrivals(ref)
         is_count_known = count < COUNT_MAX and all(step.is_unconditional for step in steps)
-        if count > spec.expected and is_count_known:
+        if count > spec.expected and is_count_known and ref.parent not in search.explained:
             names = named([workload.ref.id for workload in arriving_at(search, ref)])
             text = (
                 f"{ref.parent.id} expects {counted(spec.expected, 'arrival')}, and {count} come from {names}, so it "

@@ -20,7 +20,7 @@ def night(extract="0 1 * * *", report="0 1 * * *", run=DAY, zone=None, **barrier
     "change,warning",
     [
         ({"run": ""}, "barrier/b is keyed, and cronjob/extract names no key"),
-        ({"expected": 3}, "barrier/b expects 3 arrivals, and 4 come from cronjob/extract, so it opens before the last"),
+        ({"expected": 3, "quorum": 2}, "barrier/b expects 3 arrivals, and 4 come from cronjob/extract, so it opens"),
         ({"extract": "30 23 * * *"}, "2026-01-01, but cronjob/extract has a Job of that run only on Thu 23:30"),
         ({"extract": "0 1 * * 1-5"}, "cronjob/report of Sat 01:00 waits for barrier/b in run 2026-01-03"),
         ({"extract": "0 19 * * *", "zone": "America/New_York"}, "a Job of that run only on Thu 19:00"),
