@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Verb
 
-__all__ = ["PROGRAM", "steps_of", "unseen"]
+__all__ = ["PROGRAM", "reset_by", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "busybox"})
@@ -76,6 +76,15 @@ def steps_of(words: Sequence[str], namespace: str, *, is_unconditional: bool = T
     """Yield the steps of one command line."""
     for call, is_in_script in _calls(words):
         yield from _steps_of_call(call, namespace, is_unconditional=is_unconditional and not is_in_script)
+
+
+def reset_by(words: Sequence[str], namespace: str) -> Iterator[ObjectRef]:
+    """Yield the objects that a command line may start over, with `koncli barrier reset` or `koncli waitgroup add`."""
+    for call, _ in _calls(words):
+        match _Arguments(call).plain:
+            case [kind, "reset" | "add", name, *_]:
+                with suppress(InvalidInput):
+                    yield ObjectRef(Kind.parse(kind), namespace, name.partition("/")[0])
 
 
 def _calls(words: Sequence[str]) -> Iterator[tuple[Sequence[str], bool]]:

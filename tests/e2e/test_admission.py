@@ -86,11 +86,10 @@ def test_kubectl_tells_of_a_misspelt_domain_wherever_it_stands(namespace: Namesp
 def test_kubectl_warns_of_an_open_barrier_that_only_the_command_of_a_job_names(namespace):
     kubectl("label", "namespace", namespace.name, f"{PREFIX}enabled=true")
     namespace.apply(barrier("extracted", expected=1))
-    extract = job("extract", annotated("extract", "koncli barrier arrive extracted"))
-    assert "still open" not in namespace.apply(extract)
+    pod = annotated("extract", "koncli barrier arrive extracted")
+    assert "still open" not in namespace.apply(job("extract", pod))
     namespace.until_status("barrier/extracted", {"phase": "Open"})
-    namespace("delete", "job/extract")
-    assert "barrier/extracted is still open from an earlier run" in namespace.apply(extract)
+    assert "barrier/extracted is still open from an earlier run" in namespace.apply(job("extract-2", pod))
 
 
 def test_pods_under_the_restricted_standard_meet_at_a_barrier_and_take_turns(namespace: Namespace) -> None:

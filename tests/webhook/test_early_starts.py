@@ -410,8 +410,7 @@ async def test_cron_jobs_are_listed_only_for_a_new_use_of_a_barrier_without_keys
         return []
 
     monkeypatch.setattr(Cluster, "cron_jobs", list_none)
-    async with cluster(barrier(), REPORT) as applier:
-        await applier.apply(barrier("keyed", keyed=True))
+    async with cluster(barrier(), barrier("keyed", keyed=True), REPORT) as applier:
         await applier.apply(cron_job("mail", wait_barrier="keyed", run=DAY))
         await applier.apply(cron_job("report", "newer", wait_barrier="b"))
         await applier.apply(barrier(expected=2))

@@ -117,7 +117,7 @@ rules:
     resources: [jobs, cronjobs]
     verbs: [get]
   # A Job made by hand repeats one of the other Jobs of its CronJob. A Barrier without keys is refused if one CronJob
-  # arrives there and another waits.
+  # arrives there and another waits. A Job is refused at an open Barrier whose Jobs no longer exist.
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [list]

@@ -61,10 +61,14 @@ class Cluster:
 
     async def jobs(self, namespace: str) -> list[dict[str, Any]]:
         """Return the metadata of a namespace's Jobs."""
-        metadata, _ = await self.api.snapshot(
-            Scope("Job", namespace), lambda job: {**job["metadata"], "managedFields": ()}
-        )
-        return list(metadata)
+        return list(await self.jobs_as(namespace, lambda job: {**job["metadata"], "managedFields": ()}))
+
+    async def jobs_as[T](
+        self, namespace: str, reduce: Callable[[Mapping[str, Any]], T], fields: str = ""
+    ) -> Sequence[T]:
+        """Return `reduce(job)` for each Job of a namespace that the field selector `fields` matches."""
+        reduced, _ = await self.api.snapshot(Scope("Job", namespace, fields=fields), reduce)
+        return reduced
 
     async def cron_job(self, namespace: str, name: str) -> dict[str, Any] | None:
         """Return a CronJob, or None if it does not exist."""

@@ -13,10 +13,12 @@ from konductor_core.models import BarrierSpec
 from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.rules.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
 from konductor_core.rules.arrivals.jobs import pod_of
+from konductor_core.rules.arrivals.openers import openers_of
 from konductor_core.rules.schedules import cron_job_of, is_by_hand
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import items, mapping
 from konductor_webhook.kube.cluster import ApiError
+from konductor_webhook.kube.second_runs import is_users_new_job
 from konductor_webhook.validation.templates import TEMPLATES, is_known
 
 if TYPE_CHECKING:
@@ -79,6 +81,9 @@ async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[st
             return ""  # the keys of its future Jobs are not known
         if spec.keyed:
             status = next((key for key in items(status, "keys", "status.") if key.get("key") == use.ref.key), {})
+        replaces_opener = any(opener.name == job.name for opener in openers_of(use.ref.parent, barrier))
+        if replaces_opener and not use.is_hold and is_users_new_job(request):
+            return ""  # `second_runs.py` refuses the Jobs that would wait there
         return earlier_run_warning(job, use, spec, status)
 
     # Make a pod as the Job would, to find the barriers that its annotations and commands use.

@@ -24,7 +24,9 @@ from konductor_core.values.similar import kind_advice
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.open_barriers import open_barrier_warnings
+from konductor_webhook.kube.second_runs import second_run_refusal
 from konductor_webhook.kube.shared_barriers import shared_barrier_refusal
+from konductor_webhook.kube.surplus_pods import surplus_pods_refusal
 from konductor_webhook.validation.guesses import guess_warnings, objects_to_read
 from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 from konductor_webhook.validation.templates import superseded_warning
@@ -118,9 +120,11 @@ class ObjectLookup:
         """Return a warning for each barrier of a new Job that an earlier run has left open."""
         return await open_barrier_warnings(self._cluster, request)
 
-    async def shared_barrier_refusal(self, request: Request) -> str:
-        """Return the refusal of a change after which two CronJobs are joined by a Barrier without keys; else ""."""
-        return await shared_barrier_refusal(self._cluster, request)
+    async def early_start_refusal(self, request: Request) -> str:
+        """Return the refusal of a change after which a stage would start before the one that it waits for; else ""."""
+        checks = (shared_barrier_refusal, surplus_pods_refusal, second_run_refusal)
+        refusals = await asyncio.gather(*(check(self._cluster, request) for check in checks))
+        return next((refusal for refusal in refusals if refusal), "")
 
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
         """Return the references whose objects exist. Raises `ApiError`."""

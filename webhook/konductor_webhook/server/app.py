@@ -244,7 +244,7 @@ class Server:
             verdict, barrier_warnings, barrier_refusal = await asyncio.gather(
                 self._with_references(self.objects, request, verdict),
                 self.objects.open_barriers(request),
-                self.objects.shared_barrier_refusal(request),
+                self.objects.early_start_refusal(request),
             )
             if barrier_refusal:
                 return Verdict(refusal=barrier_refusal)
