@@ -1,6 +1,5 @@
 """The webhook and `koncli check` refuse a Job that alone brings more arrivals than its Barrier expects."""
 
-
 import pytest
 
 from konductor_core.rules.schedules import FIRST_CREATED
