@@ -63,6 +63,8 @@ def test_wait_for_is_the_only_wait_of_the_second_step():
         ("sidecar=not-in-run early-release=ready", "early-release", "ready", None),
         ("sidecar=not-in-rivals early-release=ready", "early-release", None, "ready"),
         ("sidecar=not-in-run early-release=ready", "sidecar", None, None),
+        ("early-release=koncli", "early-release", None, None),
+        ("sidecar=not-in-rivals early-release=koncli", "sidecar", None, "false"),
         ("acquire-for=init on-lost=continue", "on-lost", "continue", "continue"),
         ("locked-by=api", "api", "true", None),
         ("locked-by=api", "acquire-mutex", None, "staging"),

@@ -104,9 +104,13 @@ class Manifests:
         if scenario.locks_itself(step):
             before, after = own_locks.commands(scenario, step, self.host)
             labels[LOCKS_ITSELF] = "true"
+        if scenario["early-release"] == "koncli":
+            schema = " mutex/schema" if step.locks_schema else ""
+            before += f"release='koncli release {scenario.lock}{schema} -n {self.host}'\n"
         app["command"] = ["bash", "--posix", "-c", f"{before}{WORK}{after}exit $code\n"]
         if scenario.releases_when_ready(step):
             app["readinessProbe"] = READINESS_PROBE
+        if scenario.releases_when_ready(step) and scenario["early-release"] == "ready":
             annotations["early-release"] = "ready"
             del annotations["sidecar"]  # `ready` implies it
         if step == scenario.chosen and scenario["app"] == "no-image":

@@ -26,10 +26,13 @@ trap 'echo term >&3' TERM
 echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} ${token:--} $slots >&3
 listen() { until read -r code <&3; do [ $? -gt 128 ] || exit 1; done; }
 listen
-if [ $code = ready ]; then echo ready >&3; : >/dev/shm/ready; listen; fi
+if [ $code = ready ]; then echo ready >&3; $release; : >/dev/shm/ready; listen; fi
 echo end $code >&3
 """
-"""The middle of each app. It needs `token` and `slots`, and sets the `code` with which the app is to exit."""
+"""The middle of each app. It needs `token` and `slots`, and sets the `code` with which the app is to exit.
+
+If `release` is set, the app runs that command before it becomes ready.
+"""
 READINESS_PROBE: Final = {
     "exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]},
     "periodSeconds": 2,

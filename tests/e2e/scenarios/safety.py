@@ -274,7 +274,7 @@ class Peace:
 
 
 class Readiness:
-    """Rule 6: a pod with `early-release: ready` holds no lock once it has been ready, also after an outage."""
+    """Rule 6: a pod that releases as it becomes ready holds no lock from then on, also after an outage."""
 
     def __init__(self, state: State) -> None:
         self._state = state

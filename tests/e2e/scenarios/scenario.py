@@ -79,7 +79,10 @@ class Scenario:
         return self["on-lost"] != "continue" and not self.locks_itself(step)
 
     def releases_when_ready(self, step: Step) -> bool:
-        return self["early-release"] == "ready" and not self.has_sidecar(step)
+        """Return whether the step's apps give up their locks as they become ready, and then run on."""
+        if self["early-release"] == "ready":
+            return not self.has_sidecar(step)
+        return self["early-release"] == "koncli"
 
     def hold_of(self, step: Step) -> str:
         """Return the step's value of `hold`. Rivals without a sidecar have no hold, but compete with the run's."""

@@ -149,7 +149,7 @@ TABLE: Final = {
             without_sidecar=("v2",),
             needs={
                 "hold": ["none"],
-                "early-release": ["no", "ready"],
+                "early-release": ["no", "ready", "koncli"],
                 "arrive-on": ["success", "completion"],
                 "on-lost": ["continue", "delete-pod"],
             },
@@ -178,6 +178,8 @@ TABLE: Final = {
         ),
         # Only the pods without a sidecar get it. An app in an init container cannot have a readiness probe.
         "ready": Value(needs={"sidecar": ["not-in-run", "not-in-rivals"], "acquire-for": ["unset"]}, weight=3),
+        # No annotation: the apps of all pods release with koncli, and then become ready.
+        "koncli": Value(needs={"hold": ["none"], "acquire-for": ["unset"]}, weight=3),
     },
     "last-try": {"unsaid": Value(weight=3), "said": Value(needs=_KEEPS_RETRYING)},  # by the tool, on each pod
     "arrive-on": {"success": Value(weight=3), "completion": Value(needs=_IN_ORDER), "start": Value(needs=_IN_ORDER)},
