@@ -87,7 +87,8 @@ class FinalCall(ABC):
             advice = "release it by hand" if seconds_left == inf else f"the lease ends by itself in {seconds_left:.0f}s"
             if self._is_unanswered and self._go_on_in_background(app):
                 advice = "a background process goes on trying"
-            message(f"{self.label}: could not be released ({self.outcome}); {advice}")
+            action = "released" if self._stored_result is None else "completed"
+            message(f"{self.label}: could not be {action} ({self.outcome}); {advice}")
 
     @property
     def _is_unanswered(self) -> bool:
@@ -187,7 +188,7 @@ class Completion(FinalCall):
         if self.succeeded and self.outcome != RELEASED and not self.lost:
             raise Unavailable(
                 f"{self.label}: the command has succeeded, but that could not be noted ({self.outcome})",
-                hint="another process may run it again; to prevent that, note it with koncli once complete",
+                hint="another process may run it again; unless it is Done by now, note it with koncli once complete",
             )
 
     def _run(self) -> None:

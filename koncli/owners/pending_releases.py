@@ -59,8 +59,7 @@ def keep_trying(app: App, ref: ObjectRef, attempt: Attempt, *, holder: str, call
     holder_prefix = f"{_object_prefix(app, ref)}{_checksum(holder)}-"
     if sum(mark.startswith(holder_prefix) for mark in _marks()) >= MAX_PENDING:
         return False
-    ends_with_container = process.owner(app.env).uid and process.LOCAL_CONTAINER not in app.env
-    if not ends_with_container:
+    if not _ends_with_container(app):
         seconds = min(seconds, LONGEST_OUTSIDE_PODS_S)
     with socket.socket(socket.AF_UNIX) as marked:
         try:
@@ -73,6 +72,15 @@ def keep_trying(app: App, ref: ObjectRef, attempt: Attempt, *, holder: str, call
         except OSError:
             return False
     return True
+
+
+def patience(app: App) -> str:
+    """Return in words for how long `keep_trying` tries."""
+    return "while this container runs" if _ends_with_container(app) else "within an hour"
+
+
+def _ends_with_container(app: App) -> bool:
+    return bool(process.owner(app.env).uid) and process.LOCAL_CONTAINER not in app.env
 
 
 def _run_detached(descriptor: int, work: Callable[[], None]) -> None:

@@ -42,7 +42,7 @@ def repeated_if_unanswered(
     try:
         yield chosen_holders.append
     except Unavailable as error:
-        from koncli.owners.pending_releases import keep_trying
+        from koncli.owners.pending_releases import keep_trying, patience
         from konductor_core.flows.acquisition.release_retries import is_worth_retrying
 
         if is_worth_retrying(error):
@@ -54,7 +54,9 @@ def repeated_if_unanswered(
                 caller += f" {release.holder} {token}"
             if keep_trying(app, ref, release.attempt, holder=holder or app.settings.holder, caller=caller):
                 action = "release" if result is None else "complete"
-                error.message += f"; a background process will {action} {ref.id} when Redis answers"
+                error.message += f"; a background process will {action} {ref.id} if Redis answers {patience(app)}"
+                if result is not None:
+                    error.hint = "repeat this command until it succeeds, or the work may run again"
         raise
 
 

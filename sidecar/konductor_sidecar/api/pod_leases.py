@@ -305,8 +305,10 @@ class ApiPodLeases(AsyncPodLeases):
             return late_answer.result
         try:
             return await ending.perform()
-        except Unavailable, NotFound, asyncio.CancelledError:
+        except (Unavailable, NotFound, asyncio.CancelledError) as error:
             self._abandon(held, ending)
+            if isinstance(error, Unavailable):
+                error.hint = "the sidecar goes on trying for as long as the pod runs; you may repeat the request"
             raise
 
     def _abandon(self, held: AsyncHeldLease, ending: _Ending) -> None:
