@@ -1,8 +1,8 @@
 -- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
 -- With the scope `client`, all acquires of that member's client leave. The history gets the result of the work.
 -- With the scope `retry`, the call is `refused` if it could undo another caller's acquire or renewal.
--- A call without a member may have a `caller`, which is its pod or host as a member. It then ends only the shares that
--- lib/own_shares chooses, or is `refused`.
+-- A call without a member may have a `caller`, which is a member too. It then ends only the shares that lib/own_shares
+-- chooses, or is `refused`.
 -- KEY: object
 -- ARGV: request holder token event detail member? scope? result? exit_code? caller? scripts?
 -- REPLY: code next_change_ms client?
@@ -21,7 +21,7 @@
 --@import finish: finish
 --@import journal: announce, record
 --@import keys: USES
---@import member_lists: client_of, uid_of
+--@import member_lists: client_of, is_pod_or_host, uid_of
 --@import membership: membership
 --@import names: is_parked, request_key, wake_key
 --@import own_shares: own_shares
@@ -32,14 +32,17 @@
 --@import shortcuts: release_shortcut
 
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
+local FROM_OUTSIDE = 'from outside its pod' -- the detail of an event, for which the controller stops that pod
 
 -- Records the release in the history, with the event, the detail and the result that the arguments give. If only
 -- `leaving_member` has left and the lease stays, the event is `left`, and its detail is that member's pod.
-local function record_release(object, token, leaving_member)
+local function record_release(object, token, leaving_member, is_from_outside)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
   if leaving_member then
     event = 'left'
     detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
+  elseif is_from_outside then
+    detail = FROM_OUTSIDE
   end
   local result_fields = result and result ~= '' and {'result', result, 'code', exit_code or ''}
   record(object, event, holder, token, '', detail, '', nil, result_fields)
@@ -62,7 +65,7 @@ end
 
 -- Frees the holder's lease, or takes a member out of it. With a token, only the lease that has it counts. Returns
 -- false if there is no such lease, and otherwise true and whether the lease has ended.
-local function free(object, request_id, holder, token, member, scope)
+local function free(object, request_id, holder, token, member, scope, is_from_outside)
   local lease = membership.read(object, holder) or NO_HASH
   local is_another_lease = token ~= '' and token ~= lease.token
   if is_another_lease or not call('ZSCORE', object.leases, holder) then
@@ -84,7 +87,7 @@ local function free(object, request_id, holder, token, member, scope)
     forget_unconfirmed(object, lease, token)
   end
   remember(object, request_id, RELEASED)
-  record_release(object, lease.token, lives_on and member)
+  record_release(object, lease.token, lives_on and member, is_from_outside)
   return true, not lives_on
 end
 
@@ -156,15 +159,16 @@ local function release_for_caller(lease, request_id, scope, caller, named_script
   if keepers then
     return HELD, keepers
   end
-  local shares, may_end_all = own_shares.choose(lease, uid, scope, named_scripts ~= nil)
+  local shares, may_end_all = own_shares.choose(lease, caller, scope, named_scripts ~= nil)
   if #shares == 0 and (not may_end_all or (scope == 'retry' and may_be_relied_on(object, holder, lease.token))) then
     return REFUSED
   end
   if own_shares.include_pod(lease, uid, shares) then
     early_releases.note(object, holder, uid, lease.token)
   end
+  local is_from_outside = #shares == 0 and own_shares.has_other_pod(lease, uid)
   for i = 1, math.max(#shares, 1) do -- without a share, `free` ends the whole lease
-    free(object, request_id, holder, lease.token, shares[i])
+    free(object, request_id, holder, lease.token, shares[i], nil, is_from_outside)
   end
   if call('ZSCORE', object.leases, holder) then
     remember(object, request_id, LEFT)
@@ -177,12 +181,14 @@ end
 -- those that are surely its own.
 local function note_release_of_caller(object, holder, scope, caller, is_by_script)
   local uid = uid_of(caller)
-  if uid ~= '' and not is_by_script and not object.epoch then
+  if uid ~= '' and not is_by_script and scope ~= 'taker' and not object.epoch then
     early_releases.note(object, holder, uid, text(NOW_US))
   end
   local means_all = (scope == '' and not is_by_script) or (uid == '' and scope ~= 'share')
   if means_all then
     note_release(object, holder)
+  elseif not is_pod_or_host(caller) then
+    note_release(object, holder, caller, 'client')
   else
     membership.note_left(object, holder, scripts.all_of(uid))
   end

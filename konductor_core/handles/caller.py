@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from konductor_core import flows
 from konductor_core.errors import Denied, InvalidInput, quoted
 from konductor_core.settings import callers
-from konductor_core.settings.exec_holders import ExecHolders
+from konductor_core.settings.exec_holders import MADE_UP_HOLDER, ExecHolders
 from konductor_core.settings.redis_url import parse_redis_url
 from konductor_core.settings.scripts import Script
 from konductor_core.settings.sharing import SharingPolicy, acquire_name
@@ -107,14 +107,26 @@ class Caller(NamedTuple):
         """The script for which koncli acts under a default holder."""
         return self.sharing if isinstance(self.sharing, Script) else None
 
-    def releaser(self, *, is_named: bool) -> Releaser | None:
-        """Return who releases by a holder's name, if Redis needs that: in a pod, unless the release is for a `member`.
+    def releaser(self, *, is_named: bool, has_tried: bool, own_member: str | None) -> Releaser | None:
+        """Return who releases by a holder's name, or None if Redis need not know that.
 
-        `is_named` is True if the release means the whole lease, and not just the shares of this pod.
+        `is_named` is True if the call names a holder or token. `has_tried` is True if the handle has tried to acquire:
+        a `finally` after a failed attempt must not release the lock of the pod's annotation. `own_member` is an acquire
+        of this client under that name.
         """
-        if not self.owner.uid or self.member:
+        if self.member:
             return None
-        return flows.permits.Releaser(self.owner, "" if is_named else "own")
+        if is_named:
+            return flows.permits.Releaser(self.owner)
+        name = self.holder or self.base
+        # Under a name that it has made up, `koncli exec` holds as the pod. Under a given name, it is a client.
+        is_made_up = name == os.environ.get(MADE_UP_HOLDER)
+        if not is_made_up and name == os.environ.get("KONDUCTOR_WITHIN"):
+            return flows.permits.Releaser(self.owner, "share", member=own_member)
+        if own_member and not self.owner.uid:
+            return None
+        spares_pod = is_made_up or has_tried or own_member
+        return flows.permits.Releaser(self.owner, "taker" if spares_pod else "own", member=own_member)
 
     @property
     def _has_only_host_name(self) -> bool:

@@ -1,5 +1,5 @@
-#!lua name=konductor_1960441cdd
-local LIBRARY = 'konductor_1960441cdd'
+#!lua name=konductor_8594e0584e
+local LIBRARY = 'konductor_8594e0584e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -6187,7 +6187,8 @@ end
 lib[178] = early_releases
 end
 do
-local is_pod_or_host, uid_of = lib[78], lib[79]
+local early_releases = lib[178]
+local client_of, is_pod_or_host, uid_of = lib[72], lib[78], lib[79]
 local membership = lib[120]
 local scripts = lib[177]
 local own_shares = {}
@@ -6200,18 +6201,33 @@ local function shares_where(lease, test)
   end
   return shares
 end
-function own_shares.choose(lease, uid, scope, is_by_script)
-  local is_within_exec = scope == 'share'
+function own_shares.has_other_pod(lease, uid)
+  local function is_other_pod(share)
+    return is_pod_or_host(share) and uid_of(share) ~= '' and uid_of(share) ~= uid
+  end
+  return #shares_where(lease, is_other_pod) > 0
+end
+function own_shares.choose(lease, caller, scope, is_by_script)
+  local uid, is_within_exec = uid_of(caller), scope == 'share'
   if is_by_script then
     return shares_where(lease, scripts.is_script), lease.only_client and not is_within_exec
   end
   if scope == '' or (uid == '' and not is_within_exec) then
     return {}, true
   end
-  local function is_own(share)
-    return uid_of(share) == uid and (is_pod_or_host(share) or scripts.is_script(share))
+  local function is_own_client(share)
+    return share == client_of(caller) and not is_pod_or_host(share)
   end
-  return shares_where(lease, is_own), not is_within_exec
+  if scope == 'taker' then
+    local has_pod = own_shares.include_pod(lease, uid, {})
+    return has_pod and shares_where(lease, is_own_client) or {}, not has_pod
+  end
+  local function is_own(share)
+    return is_own_client(share) or (uid_of(share) == uid and (is_pod_or_host(share) or scripts.is_script(share)))
+  end
+  local may_have_left = not lease.only_client
+    and (own_shares.has_other_pod(lease, uid) or early_releases.covers(lease.object, lease.holder, uid, lease.token))
+  return shares_where(lease, is_own), not is_within_exec and not may_have_left
 end
 function own_shares.include_pod(lease, uid, shares)
   local function is_pod(share)
@@ -6231,7 +6247,7 @@ local early_releases = lib[178]
 local finish = lib[171]
 local announce, record = lib[28], lib[35]
 local USES = lib[50]
-local client_of, uid_of = lib[72], lib[79]
+local client_of, is_pod_or_host, uid_of = lib[72], lib[78], lib[79]
 local membership = lib[120]
 local is_parked, request_key, wake_key = lib[13], lib[19], lib[25]
 local own_shares = lib[179]
@@ -6241,11 +6257,14 @@ local recall, recall_reply, remember = lib[42], lib[43], lib[45]
 local scripts = lib[177]
 local release_shortcut = lib[176]
 local NO_HASH = {token = ''} -- stands for a lease whose hash is missing
-local function record_release(object, token, leaving_member)
+local FROM_OUTSIDE = 'from outside its pod' -- the detail of an event, for which the controller stops that pod
+local function record_release(object, token, leaving_member, is_from_outside)
   local _, holder, _, event, detail, _, _, result, exit_code = unpack(ARGV, 1, 9)
   if leaving_member then
     event = 'left'
     detail = string.match(leaving_member, '^%S* %S* %S* (.*)')
+  elseif is_from_outside then
+    detail = FROM_OUTSIDE
   end
   local result_fields = result and result ~= '' and {'result', result, 'code', exit_code or ''}
   record(object, event, holder, token, '', detail, '', nil, result_fields)
@@ -6260,7 +6279,7 @@ local function forget_unconfirmed(object, lease, token)
     call('UNLINK', request_key(lease.request), wake_key(lease.request))
   end
 end
-local function free(object, request_id, holder, token, member, scope)
+local function free(object, request_id, holder, token, member, scope, is_from_outside)
   local lease = membership.read(object, holder) or NO_HASH
   local is_another_lease = token ~= '' and token ~= lease.token
   if is_another_lease or not call('ZSCORE', object.leases, holder) then
@@ -6282,7 +6301,7 @@ local function free(object, request_id, holder, token, member, scope)
     forget_unconfirmed(object, lease, token)
   end
   remember(object, request_id, 'released')
-  record_release(object, lease.token, lives_on and member)
+  record_release(object, lease.token, lives_on and member, is_from_outside)
   return true, not lives_on
 end
 local function why_not_freed(object, holder)
@@ -6336,15 +6355,16 @@ local function release_for_caller(lease, request_id, scope, caller, named_script
   if keepers then
     return 'held', keepers
   end
-  local shares, may_end_all = own_shares.choose(lease, uid, scope, named_scripts ~= nil)
+  local shares, may_end_all = own_shares.choose(lease, caller, scope, named_scripts ~= nil)
   if #shares == 0 and (not may_end_all or (scope == 'retry' and may_be_relied_on(object, holder, lease.token))) then
     return 'refused'
   end
   if own_shares.include_pod(lease, uid, shares) then
     early_releases.note(object, holder, uid, lease.token)
   end
+  local is_from_outside = #shares == 0 and own_shares.has_other_pod(lease, uid)
   for i = 1, math.max(#shares, 1) do -- without a share, `free` ends the whole lease
-    free(object, request_id, holder, lease.token, shares[i])
+    free(object, request_id, holder, lease.token, shares[i], nil, is_from_outside)
   end
   if call('ZSCORE', object.leases, holder) then
     remember(object, request_id, 'left')
@@ -6354,12 +6374,14 @@ local function release_for_caller(lease, request_id, scope, caller, named_script
 end
 local function note_release_of_caller(object, holder, scope, caller, is_by_script)
   local uid = uid_of(caller)
-  if uid ~= '' and not is_by_script and not object.epoch then
+  if uid ~= '' and not is_by_script and scope ~= 'taker' and not object.epoch then
     early_releases.note(object, holder, uid, text(NOW_US))
   end
   local means_all = (scope == '' and not is_by_script) or (uid == '' and scope ~= 'share')
   if means_all then
     note_release(object, holder)
+  elseif not is_pod_or_host(caller) then
+    note_release(object, holder, caller, 'client')
   else
     membership.note_left(object, holder, scripts.all_of(uid))
   end

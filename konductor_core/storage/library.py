@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_1960441cdd"
+NAME: Final = "konductor_8594e0584e"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -1,5 +1,7 @@
 """An unlock ends exactly what its caller has locked."""
 
+import sys
+
 import pytest
 
 from konductor_core.flows.maintenance import reclaiming
@@ -64,3 +66,38 @@ def test_no_unlock_within_exec_ends_its_lock_and_a_script_there_locks_twice(plac
     command = f"{bare_unlock}; {PAIR}; sleep 1; {PAIR}; {bare_unlock}; koncli mutex renew m"
     result = cli.ok("exec", "--mutex", "m", *options, "--", "sh", "-ec", command)
     assert (result.out.count("refused with 4"), holders(cli)) == (2, ())
+
+
+LIBRARY = """
+from konductor_core import Konductor, WouldBlock
+mutex = Konductor().mutex("m")
+if {tries}:
+    try:
+        mutex.lock(timeout=0)
+    except WouldBlock:
+        pass
+print("unlock:", mutex.unlock(), [len(lease.users) for lease in mutex.status().holders])
+"""
+"""A program that unlocks, maybe after an attempt to lock. It prints the outcome, and the shares that remain."""
+
+
+@pytest.mark.parametrize("place", ["host", "pod"])
+@pytest.mark.parametrize("options", [(), ("--holder", "loader")], ids=["default", "named"])
+@pytest.mark.parametrize("tries", [False, True])
+def test_no_unlock_of_the_library_ends_the_lock_of_exec(place, options, tries, request):
+    cli = request.getfixturevalue(place)
+    result = cli.ok("exec", "--mutex", "m", *options, "--", sys.executable, "-c", LIBRARY.format(tries=tries))
+    assert result.out.strip().endswith(" [1]")
+
+
+@pytest.mark.parametrize("holder", ["web-0", "team"])
+@pytest.mark.parametrize("tries, remaining", [(False, "[]"), (True, "[1]")])
+def test_a_handle_that_has_tried_to_lock_leaves_the_lock_of_the_annotation(pod, holder, tries, remaining):
+    acquire_by_annotation(pod, "mutex/m", holder)
+    named = "KONDUCTOR_HOLDER=team" if holder == "team" else ""
+    result = pod.shell(f"{named} {sys.executable} -c '{LIBRARY.format(tries=tries)}'")
+    assert (result.code, result.out.split()[-1], bool(released_token(pod, "mutex/m", holder))) == (
+        0,
+        remaining,
+        not tries,
+    )

@@ -49,7 +49,7 @@ def release(bench, by, token=None):
     try:
         return bench.k.driver.run(permits.release(bench.keys(), "h", token, by=by))
     except NotHolder as error:
-        assert "--holder h" in error.hint  # noqa: PT017 - a refusal is one of the outcomes
+        assert ("koncli exec" if by.scope == "share" else "--holder h") in error.hint  # noqa: PT017 - a refusal is one of the outcomes
         return "refused"
 
 
@@ -84,6 +84,11 @@ def released_token(bench, owner=POD):
         ("pod exec", Releaser(POD, "own"), "left", "exec"),
         ("host", Releaser(POD, "own"), "released", ""),
         ("host-exec host", Releaser(HOST, "own"), "released", ""),
+        ("other-pod exec", Releaser(POD, "own"), "refused", "other-pod exec"),
+        # A handle of the library that has tried to acquire.
+        ("pod", Releaser(POD, "taker"), "refused", "pod"),
+        ("pod exec", Releaser(POD, "taker", member=member("exec")), "left", "pod"),
+        ("script", Releaser(POD, "taker"), "released", ""),
         # With the holder's name.
         ("pod other-pod script", Releaser(POD), "released", ""),
         # A late call.
@@ -100,11 +105,19 @@ def test_what_a_release_ends(bench, parties, by, outcome, remaining):
     assert (released_token(bench), released_token(bench, OTHER_POD)) == (token if has_pod_released else 0, 0)
 
 
-def test_a_second_unlock_of_a_script_ends_nothing(bench):
+@pytest.mark.parametrize(
+    "caller, other, by",
+    [
+        ("script", "pod", Releaser(POD, "own", SCRIPT)),
+        ("pod", "other-pod", Releaser(POD, "own")),
+        ("pod", "host-exec", Releaser(POD, "own")),
+    ],
+)
+def test_a_second_unlock_ends_nothing(bench, caller, other, by):
     semaphore = bench.semaphore(1)
-    join(bench, "pod", "script")
-    outcomes = [release(bench, Releaser(POD, "own", SCRIPT)) for _ in range(2)]
-    assert (outcomes, sharers(semaphore)) == (["left", "refused"], ["pod"])
+    join(bench, other, caller)
+    outcomes = [release(bench, by) for _ in range(2)]
+    assert (outcomes, sharers(semaphore)) == (["left", "refused"], [other])
 
 
 def test_no_renewal_adds_a_script_again_even_after_its_release_is_forgotten(bench):

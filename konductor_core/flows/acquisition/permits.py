@@ -69,6 +69,7 @@ if TYPE_CHECKING:
 __all__ = [
     "AcquireReply",
     "AcquireRequest",
+    "KeptByOthers",
     "LeaseState",
     "Released",
     "ReleasedByPod",
@@ -625,10 +626,13 @@ class Releaser(NamedTuple):
 
     owner: Owner
     """The caller's pod."""
-    scope: Literal["", "own", "retry", "share"] = ""
-    """Empty for the whole lease. With `own` and `retry`, only the pod's shares if it has any. With `share`, always."""
+    scope: Literal["", "own", "retry", "share", "taker"] = ""
+    """Empty for the whole lease. With `own` and `retry`, only the pod's shares if it has any. With `share`, always.
+    With `taker`, never the share of the pod itself."""
     script: Script | None = None
     """The script that has called koncli under a default holder."""
+    member: str | None = None
+    """An acquire of the calling client that shares the lease."""
 
 
 def release(
@@ -649,15 +653,21 @@ def release(
     def call(*scripts: str) -> Call:
         release = release_call(keys, holder, token, event, detail=detail, member=member)
         if by:
-            release.args += ("", by.scope, "", "", member_name(by.owner), *scripts)  # no member, result or exit code
+            caller = by.member or member_name(by.owner)
+            release.args += ("", by.scope, "", "", caller, *scripts)  # no member, result or exit code
         return release
 
     answer = yield from call_for_script(by.script if by else None, call, keys.id, holder)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
     if answer.reply[0] == Code.REFUSED:
+        if by and by.scope == "share":
+            raise KeptByOthers(
+                f"{keys.id} stays held by {holder}: the caller has no share of it, and runs within koncli exec",
+                hint="leave out this release: koncli exec releases its lock when its command has ended",
+            )
         raise KeptByOthers(
-            f"{keys.id} stays held by {holder}: the caller has no share of it, and the pod or a program may need it",
+            f"{keys.id} stays held by {holder}: the caller has no share of it, and a pod or a program may need it",
             hint=f"to release it for them too, add --holder {shlex.quote(holder)}",
         )
     return released(answer)

@@ -280,7 +280,8 @@ class PermitHandle(Handle):
         The default holder is the client's, else this pod or process. If that has no lease, this releases the newest
         lease that the calling thread or task has acquired through this handle. If there is none, it logs a warning.
         In a pod that has the lock from an annotation, the pod runs on without it. Without a `holder` or `token`, other
-        pods then keep their shares. Raises `NotFound`.
+        pods then keep their shares. So does a `koncli exec` around this process, and this pod if the handle has tried
+        to acquire. Raises `NotFound`.
 
         After `Unavailable`, the release goes on in the background as in `Lease.release`, but only if the call can
         have meant no other lease than that of the caller. A call that names a `holder` is not retried.
@@ -361,8 +362,8 @@ class PermitHandle(Handle):
 
         def release(keys: ObjectKeys) -> Released:
             name = self.holder_name(holder)
-            if holder is None and self._acquired and self._caller.exec_holder(keys):
-                # The caller means its own acquire, which may have failed. The command still needs the lease of exec.
+            if holder is None and self._caller.exec_holder(keys):
+                # The caller may mean its own acquire, which has failed. The command still needs the lease of exec.
                 return flows.permits.Released.NOT_HELD
             shares = shares_of(self._caller.client, keys, name)
             ended_token = shares.newest_token
@@ -370,10 +371,16 @@ class PermitHandle(Handle):
                 ended_token = 0  # the call is for a lease that this client does not have
             # Before the call, which may grant the lock to a rival, and after it, for acquires that joined meanwhile.
             covered = shares.end(ended_token, spared=spared)
-            is_named = holder is not None or token is not None or bool(covered)
-            releaser = self._caller.releaser(is_named=is_named)
+            releaser = self._caller.releaser(
+                is_named=holder is not None or token is not None,
+                has_tried=self._acquired is not None,
+                own_member=next((lease._state.member for lease in covered), None),  # noqa: SLF001 - our own
+            )
             flow = flows.permits.release(keys, name, token, member=self._caller.member, by=releaser)
-            outcome = self._driver.run(flow)
+            try:
+                outcome = self._driver.run(flow)
+            except flows.permits.KeptByOthers:
+                outcome = flows.permits.Released.NOT_HELD
             shares.end(ended_token, spared=spared)
             shares.forget(covered)
             for lease in covered:

@@ -8,6 +8,7 @@ from konductor_core.controller.pods.releasing.early_releases import EarlyRelease
 from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.flows.maintenance import namespace_markers
 from konductor_core.flows.protocol.objects import keys_of
+from konductor_core.values.process import Owner
 from tests.controller.wiring.world import DELETING, containers, ref
 
 pytestmark = pytest.mark.skipping_loop
@@ -121,7 +122,7 @@ async def test_the_release_of_an_earlier_pod_of_the_same_name_explains_nothing(w
 @pytest.mark.parametrize("reason", ["released by its keeper", "ends before the second look", "object deleted"])
 async def test_a_missing_lease_with_a_reason_is_no_loss(world, reason):
     holding(world)
-    world.handle(M).release("p")
+    world.k.as_pod(owner=Owner("p", "uid-p")).permits(M).release("p")
     if reason != "released by its keeper":
         forget_history(world, M)
     if reason == "object deleted":
