@@ -159,6 +159,8 @@ class LeaseAuditor:
         end_event = _last_end(history, names, pod.uid)
         if end_event is None:
             return False
+        if end_event.type == "released" and end_event.at_ms < pod.created_ms:
+            return True  # the lease was that of an earlier pod with the same holder name
         if cause := cause_of(end_event):
             self._lost_leases.lose(pod, ref, cause)
         elif end_event.type == "released":

@@ -2,8 +2,8 @@
 
 The pod's `on-lost` annotation says whether it should stop. Normally its sidecar (the *keeper*) reports the loss, but
 the keeper may be down or cut off. So a lease that the pod's annotations acquire also counts as lost without a report:
-if it expires, if it is released by force, or if its object begins a new epoch. It is no loss if the pod has itself
-released that lock before.
+if it expires, if it is released by force or from outside the pod, or if its object begins a new epoch. It is no loss if
+the pod has itself released that lock before.
 
 An *epoch* lasts until the object is reset or created again. A *snapshot* (`status`) is the state of an object, as read
 from Redis. A lease's `token` is its fencing token, which is higher for each new holder. A *placeholder*
@@ -45,6 +45,8 @@ log = logging.getLogger(__name__)
 
 NEW_EPOCH: Final = "the object was reset or made anew"
 """The cause of a loss."""
+FROM_OUTSIDE: Final = "from outside its pod"
+"""The detail that `lua/permit_release.lua` gives a release. A release without it may be the pod's own."""
 
 
 class _Lease(NamedTuple):
@@ -218,8 +220,6 @@ class LostLeaseHandler:
 
     def note_release(self, pod: Pod, ref: ObjectRef, event: Event) -> None:
         """Record that a running pod has released its lease, as a history event shows, so that no restore revives it."""
-        if event.at_ms < pod.created_ms:
-            return  # the lease was that of an earlier pod with the same holder name
         token = event.token or 0
         if not self._has_held(pod.uid, ref):
             self.hold(pod.uid, ref, event.holder or "", token)
@@ -270,7 +270,7 @@ class LostLeaseHandler:
         ref = ref._replace(key=event.key or "")
         if event.type == "lost":
             self._hear_keeper_report(ref, event)
-        elif event.type in {"expired", "force-released"}:
+        elif event.type in {"expired", "force-released", "released"} and cause_of(event):
             self._hear_lease_end(ref, event)
 
     def _hear_keeper_report(self, ref: ObjectRef, event: Event) -> None:
@@ -292,7 +292,7 @@ class LostLeaseHandler:
             log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, ref.id)
 
     def _hear_lease_end(self, ref: ObjectRef, event: Event) -> None:
-        """Act on the expiry or the forced release of a lease, for each pod that relies on it."""
+        """Act on the expiry of a lease, or its release by others, for each pod that relies on it."""
         for pod, lease in self._pods_relying_on(ref, event.holder or ""):
             # The event of an expiry has no token, so only its time shows whether it concerns this lease.
             is_after_grant = (event.until_ms or event.at_ms) > lease.since_ms
@@ -381,6 +381,7 @@ def cause_of(event: Event) -> str:
     causes = {
         "lost": f"its keeper reports that {reason_of_loss(event.detail or '')}",
         "force-released": f"it was released by force, {event.detail}",
+        "released": "it was released from outside the pod" if event.detail == FROM_OUTSIDE else "",
         "expired": "it expired without a renewal",
         "reset": NEW_EPOCH,
         "deleted": NEW_EPOCH,

@@ -76,6 +76,26 @@ async def test_only_the_released_lock_is_recorded_and_the_other_can_still_be_los
 
 
 @each_pod
+@pytest.mark.parametrize("has_leader", [True, False])
+async def test_a_release_from_outside_the_pod_is_a_loss(world, start_pod, has_leader):
+    replica = await leader_and_pod(world, start_pod)
+    if not has_leader:
+        await world.stop()
+    world.handle(N).release("p")
+    await (replica.hear() if has_leader else Replica(world).lead())
+    await world.wait(SOON)
+    assert world.deleted() == ["uid-p"]
+
+
+@each_pod
+async def test_a_release_by_a_client_that_does_not_say_where_it_runs_stops_no_pod(world, start_pod):
+    replica = await leader_and_pod(world, start_pod)
+    world.k.driver.run(permits.release(keys_of(ref(N)), "p"))
+    await replica.hear()
+    assert world.deleted() == []
+
+
+@each_pod
 async def test_a_new_leader_restores_no_released_lease_from_an_old_status(world, start_pod):
     replica = await leader_and_pod(world, start_pod)
     old_resource = world.cache.resource(ref(N))
