@@ -24,7 +24,7 @@
 -- A `participant` has these fields from the arguments:
 --   id        the member, which is the id of its work; or '' for unnamed members
 --   name      the name that people see, or ''
---   attempt   the uid of its Job or pod, or '' for any other caller
+--   attempt   the uid of its Job or pod, or '' for any other caller; for unnamed members, the start of a container
 --   pool      the name of its pool, or ''
 --   uid       the id of this one attempt, under which the zset `finished` lists it
 
@@ -39,8 +39,8 @@ local function take_unnamed(object, count)
 end
 
 -- Finishes `count` unnamed members. Returns how many of them count, or nil if the group has too few.
--- A Job that is repeated must not count its work twice. So in a pool, only those members count that this attempt has
--- added itself, and those that go beyond what earlier attempts have finished.
+-- A container of a Job that starts again must not count its work twice. So in a pool, only those members count that
+-- this attempt has added itself, and those that go beyond what earlier attempts have finished.
 local function finish_unnamed(object, participant, count)
   if participant.pool == '' then
     return take_unnamed(object, count) and count or nil

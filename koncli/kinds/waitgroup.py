@@ -82,7 +82,8 @@ def add(app: App, /, **options: Any) -> None:  # noqa: ANN401 - those of _member
 def done(app: App, /, **options: Any) -> None:  # noqa: ANN401 - those of _member_options
     """Mark a member as done, or several without a name; exit 4 if fewer are left.
 
-    A name counts once. A name that was never added counts for a member without a name.
+    A name counts once. A name that was never added counts for a member without a name. A Job with several pods and no
+    indexes must give a name.
     """
     _count_members(app, "done", "done in", **options)
 

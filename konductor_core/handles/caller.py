@@ -180,7 +180,7 @@ class Caller(NamedTuple):
     def participant(self, arrival: str, name: str | None = None) -> Participant:
         """Return the participant with the ID `arrival`, and the `name` by which people know it.
 
-        An empty `arrival` stands for the unnamed members that this pod's Job has at a wait group.
+        An empty `arrival` stands for the unnamed members that this container has at a wait group.
 
         Raises `Denied` in a copy of a pod, as `kubectl debug` makes one, unless `arrival` names other work than the
         pod's.
@@ -198,15 +198,24 @@ class Caller(NamedTuple):
         if arrival:
             return Participant(arrival, shown_name)
 
-        # Work without an ID. If a retry of this pod would have the pod's arrival ID too, as in a Job, count the work in
-        # a *pool*, where only the best attempt counts. Else each retry would count the same work again.
-        is_id_of_this_attempt = pod_participant.id in {self.owner.pod, pod_participant.attempt}
-        if not pod_participant.attempt or is_id_of_this_attempt:
+        # Work without an ID. A Job of one pod, or an index, has one pod at a time, so each further start of a container
+        # repeats the work of that container. Count it in a *pool*, where only the best attempt counts.
+        if pod_participant.pool or not pod_participant.outlasts(self.owner.pod):
             return Participant("", shown_name)
-        if pod_participant.pool:  # the Job's pods work side by side, and a retry cannot be told from the next pod
-            return Participant("", shown_name, pod_participant.attempt, pod_participant.pool)
-        # A Job of one pod, or an index, has one pod at a time. So each further pod is a new attempt.
-        return Participant("", shown_name, self.owner.uid or pod_participant.attempt, f"#{pod_participant.id}")
+        attempt = self.owner.uid or pod_participant.attempt
+        pool = f"#{pod_participant.id}"
+        container, _, start = process.container_start().partition(":")
+        if container:
+            attempt, pool = f"{attempt}/{container}/{start}", f"{pool}#{container}"
+        return Participant("", shown_name, attempt, pool)
+
+    def check_unnamed_done(self) -> None:
+        """Raise `Denied` in a Job with several pods and no indexes, where a retry looks like the Job's next pod."""
+        if Participant.from_env(os.environ).pool:
+            raise Denied(
+                "in a Job with several pods and no indexes, a retried pod would count an unnamed task twice",
+                hint="name the task, which need not have been added by name; or give the Job completionMode: Indexed",
+            )
 
     def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
         """Return the name under which `explain` and `status` show a waiter of an object in a namespace.

@@ -43,6 +43,10 @@ class Participant(NamedTuple):
         """The ID of this one attempt, which counts once in all cycles and rounds."""
         return self.id if self.pool else self.attempt or self.id
 
+    def outlasts(self, pod_name: str) -> bool:
+        """Return whether this participant of a pod is work that another pod may retry, as in a Job."""
+        return bool(self.attempt) and self.id not in {pod_name, self.attempt}
+
     @classmethod
     def of(cls, given: str | Participant, name: str = "") -> Participant:
         """Return `given` if it is a participant, or else a participant with that ID and this name."""

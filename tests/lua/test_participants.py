@@ -8,6 +8,7 @@ import pytest
 from konductor_core import AsyncKonductor, Denied, Konductor, Unavailable, WaitTimeout
 from konductor_core.flows.maintenance import pod_arrivals
 from konductor_core.flows.opening import barriers
+from konductor_core.values import process
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import COPY, VARIABLES
 from tests.lua.participants import BOTH, FIRST, SECOND, count, latch, pod
@@ -96,16 +97,35 @@ def test_unnamed_members_of_a_repeated_job_count_beyond_its_earlier_attempt(benc
     assert (group.done().counter, group.done(count=3).counter) == (7, 5)
 
 
-@pytest.mark.parametrize("shape, left", [({}, 6), ({"index": "3"}, 6), ({"pool": True}, 4)], ids=str)
-def test_a_retried_pod_repeats_the_unnamed_members_of_its_job_or_index(real, monkeypatch, shape, left):
+@pytest.mark.parametrize("shape", [{}, {"index": "3"}], ids=str)
+@pytest.mark.parametrize(
+    "starts, left",
+    [
+        pytest.param([("first-try", "main:a1"), ("second-try", "main:a1")], 6, id="retried pod"),
+        pytest.param([("first-try", ""), ("second-try", "")], 6, id="retried pod whose container is unknown"),
+        pytest.param([("first-try", "main:a1"), ("first-try", "main:b2")], 6, id="restarted container"),
+        pytest.param([("first-try", "main:a1"), ("first-try", "other:b2")], 4, id="two containers"),
+    ],
+)
+def test_each_start_of_a_container_repeats_its_unnamed_members(real, monkeypatch, shape, starts, left):
     latch(real, Kind.WAITGROUP)
-    for pod_uid, calls in (("first-try", 2), ("second-try", 3)):
-        enter(monkeypatch, pod(FIRST, **shape))
+    enter(monkeypatch, pod(FIRST, **shape))
+    for (pod_uid, container_start), calls in zip(starts, (2, 3), strict=True):
         monkeypatch.setenv("KONDUCTOR_POD_UID", pod_uid)
+        monkeypatch.setattr(process, "container_start", lambda start=container_start: start)
         for _ in range(calls):
             with Konductor(settings=real.k.settings) as k:
                 k.waitgroup("x").done()
     assert real.k.waitgroup("x").status().counter == left
+
+
+def test_a_job_of_several_pods_without_indexes_must_name_what_is_done(bench, monkeypatch):
+    latch(bench, Kind.WAITGROUP)
+    group = bench.k.waitgroup("x")
+    enter(monkeypatch, pod(FIRST, pool=True))
+    with pytest.raises(Denied, match="several pods and no indexes"):
+        group.done()
+    assert (group.add().counter, group.done("a.csv").counter) == (10, 9)
 
 
 def test_a_copy_of_a_pod_arrives_only_under_another_id(bench, monkeypatch):

@@ -6,7 +6,7 @@ import signal
 import socket
 import stat
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -140,6 +140,16 @@ def test_members_of_a_wait_group_are_added_and_done(pod: Pod, api: Api) -> None:
     below = api.post("/v1/waitgroups/w/done", count=7)
     assert (below.status, below.code) == (409, "below-zero")
     assert api.get("/v1/waitgroups/w").document["phase"] == "Done"
+
+
+def test_the_pod_of_a_job_must_name_what_is_done(pod: Pod) -> None:
+    pod.k.waitgroup("w").define()
+    pod.keep("--api", "--no-loopback", KONDUCTOR_ARRIVAL_ID="load", KONDUCTOR_ARRIVAL_ATTEMPT="uid-of-load")
+    with closing(Api(pod.volume)) as api:
+        assert api.post("/v1/waitgroups/w/add", count=2).document["counter"] == 2
+        unnamed = api.post("/v1/waitgroups/w/done")
+        assert (unnamed.status, unnamed.code) == (403, "denied")
+        assert api.post("/v1/waitgroups/w/done", member="a").document["counter"] == 1
 
 
 @pytest.mark.parametrize("kind, phase, options", [("barrier", "Waiting", {"timeout": "2h"}), ("waitgroup", "Idle", {})])

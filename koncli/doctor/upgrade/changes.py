@@ -40,8 +40,8 @@ class Change(Enum):
         "if it uses koncli or the library, name it in konductor.io/connect",
     )
     UNNAMED_TASKS = (
-        "an unnamed waitgroup done of a pod that retries a Job counts only beyond the earlier pod's calls",
-        "if a retry resumes, and reports only the remaining tasks, give the tasks names",
+        "an unnamed waitgroup done of a Job's retry or restart counts only beyond the earlier calls, or is refused",
+        "name the tasks if a retry reports only the remaining ones, or if the Job has several pods and no indexes",
     )
     OUTDATED_PODS = (
         "a StatefulSet's pod that waits for a lock, a barrier or the like is replaced once its template is outdated",

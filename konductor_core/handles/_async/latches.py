@@ -248,9 +248,11 @@ class AsyncWaitGroup(AsyncHandle):
         """Mark a member as done, or `count` members without a name. A name that was not added stands for one of those.
 
         `name` is that of `AsyncBarrier.arrive`. Waits at most `exist_timeout` for the wait group to exist. Raises
-        `BelowZero`, `NotFound`, `InvalidInput`.
+        `BelowZero`, `NotFound`, `InvalidInput`, and `Denied` without a name in a Job with several pods and no indexes.
         """
         member, count = _members(member, count)
+        if not member:
+            self._caller.check_unnamed_done()
         participant = self._caller.participant(member, name)
         exist_ms = to_ms(exist_timeout, what="exist_timeout")
         flow = partial(
@@ -261,7 +263,7 @@ class AsyncWaitGroup(AsyncHandle):
         )
         result = await self._run(flow, on_progress)
         if not result.counted and not member:
-            warn_uncounted(self._keys.id, "an earlier attempt of this Job", "done(task_id)")
+            warn_uncounted(self._keys.id, "an earlier attempt of this container", "done(task_id)")
         return result
 
     async def wait(

@@ -249,9 +249,11 @@ class WaitGroup(Handle):
         """Mark a member as done, or `count` members without a name. A name that was not added stands for one of those.
 
         `name` is that of `Barrier.arrive`. Waits at most `exist_timeout` for the wait group to exist. Raises
-        `BelowZero`, `NotFound`, `InvalidInput`.
+        `BelowZero`, `NotFound`, `InvalidInput`, and `Denied` without a name in a Job with several pods and no indexes.
         """
         member, count = _members(member, count)
+        if not member:
+            self._caller.check_unnamed_done()
         participant = self._caller.participant(member, name)
         exist_ms = to_ms(exist_timeout, what="exist_timeout")
         flow = partial(
@@ -262,7 +264,7 @@ class WaitGroup(Handle):
         )
         result = self._run(flow, on_progress)
         if not result.counted and not member:
-            warn_uncounted(self._keys.id, "an earlier attempt of this Job", "done(task_id)")
+            warn_uncounted(self._keys.id, "an earlier attempt of this container", "done(task_id)")
         return result
 
     def wait(

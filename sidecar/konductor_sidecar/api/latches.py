@@ -8,8 +8,10 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.errors import Denied
 from konductor_core.values.identity import Kind
-from konductor_core.values.process import arrival_id, arrival_name
+from konductor_core.values.participants import Participant
+from konductor_core.values.process import arrival_id, arrival_name, owner
 from konductor_sidecar.api.documents import handle, status
 
 if TYPE_CHECKING:
@@ -72,6 +74,8 @@ class LatchVerbs:
         count = body.whole("count")
         timeout = body.timeout(EXIST_TIMEOUT)
         body.done()
+        if verb == "done" and member is None:
+            _check_unnamed_done()
         method = getattr(handle(self._k, ref), verb)
         counted = await method(member, count=1 if count is None else count, exist_timeout=timeout)
         return ref.to_dict() | {
@@ -110,3 +114,12 @@ class LatchVerbs:
         body.done()
         passed = await handle(self._k, ref).wait(timeout)
         return ref.to_dict() | {"phase": "Open", "met": passed.met, "total": passed.total}
+
+
+def _check_unnamed_done() -> None:
+    """Raise `Denied` in the pod of a Job. A request does not show which start of which container has sent it."""
+    if Participant.from_env(os.environ).outlasts(owner(os.environ).pod):
+        raise Denied(
+            "the local API cannot tell a Job's retry from its next task, and would count an unnamed task twice",
+            hint='name the task in "member"; it need not have been added by name',
+        )
