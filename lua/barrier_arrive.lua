@@ -1,7 +1,7 @@
 -- Counts a distinct arrival, and opens the barrier if it was the last one needed. A failed barrier counts only
 -- the work of pods that have `ended`: they cannot arrive again if it is reopened.
 -- KEY: object
--- ARGV: request arrival (name|attempt|pool|pod|ended value)*
+-- ARGV: request arrival (name|attempt|pool|pod|ended|caller value)*
 -- REPLY: code next_change_ms epoch cycle arrived expected target phase reason
 -- GUARANTEE: an id counts once a cycle; a retry answers as the first call did; an acknowledged arrival stays.
 --
@@ -17,6 +17,7 @@
 --@import keys: MAKES
 --@import latch: change, number, publish_progress, save_and_announce, stored_reply
 --@import latch_lifecycle: load_latch
+--@import leftovers: leftovers
 --@import notes: notes
 --@import participants: participants
 --@import retries: remember
@@ -28,6 +29,7 @@
 --   uid       the id of this one attempt
 --   pod       the uid of a running pod, which takes the arrival back if it leaves; or nil
 --   ended     set if the call reports a pod that has ended, or else nil
+--   caller    the uid of the pod that calls or is reported, or nil
 
 -- True if a pod that has ended was counted before: it counts in only one cycle, however often it is reported. The zset
 -- `cycles` has that cycle, and the note `tried` marks a reported attempt. Formats 1 and 2 have no notes. For a pod that
@@ -102,6 +104,9 @@ operation('barrier_arrive', GROWS, function()
   if first_reply then -- the call is a retry
     first_reply[#first_reply + 1] = '' -- the reason, which only a failed arrival has
     return first_reply
+  end
+  if leftovers.is_excluded(participant.caller) then
+    return {REFUSED, -1, '', '0', 0, 0, 0, '', ''}
   end
   local object = load_latch(BARRIER, MAKES)
   fail_if_overdue(object)

@@ -117,6 +117,7 @@
 -- Barrier, WaitGroup and Gate are latches.
 --@include lib/latch
 --@include lib/latch_lifecycle
+--@include lib/leftovers
 --@include lib/notes
 --@include lib/attempts
 --@include lib/participants
@@ -126,6 +127,7 @@
 --@include latch_delete
 --@include latch_expect
 --@include latch_repeat
+--@include latch_exclude
 --@include latch_hold
 --@include latch_fail
 --@include latch_reopen

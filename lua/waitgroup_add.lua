@@ -1,6 +1,6 @@
 -- Adds a named member, or a number of unnamed ones.
 -- KEY: object
--- ARGV: request member count (name|attempt|pool value)*
+-- ARGV: request member count (name|attempt|pool|caller value)*
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; a retry answers as the first call did.
 --

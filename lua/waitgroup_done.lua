@@ -1,6 +1,6 @@
 -- Marks a named member done, or a number of unnamed ones. The last one ends the round and releases all waiters.
 -- KEY: object
--- ARGV: request member count (name|attempt|pool value)*
+-- ARGV: request member count (name|attempt|pool|caller value)*
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; never below zero; a retry answers as the first call did.
 --

@@ -1,5 +1,5 @@
-#!lua name=konductor_8594e0584e
-local LIBRARY = 'konductor_8594e0584e'
+#!lua name=konductor_35dddc2e95
+local LIBRARY = 'konductor_35dddc2e95'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -9360,6 +9360,32 @@ lib[212] = load_latch
 lib[213] = reset
 end
 do
+local id_of, meta_of, split_id = lib[11], lib[15], lib[23]
+local LEFTOVER_TTL = 24 * 60 * 60 * 1000 -- ms
+local leftovers = {}
+local function leftover_key(pod_uid)
+  return PREFIX .. 'leftover:' .. pod_uid
+end
+local function stored_moment(pod_uid)
+  return tonumber(call('GET', leftover_key(pod_uid)) or '')
+end
+function leftovers.note(pod_uid, moment)
+  local earliest = math.min(moment, stored_moment(pod_uid) or moment)
+  call('SET', leftover_key(pod_uid), text(earliest), 'PX', LEFTOVER_TTL)
+end
+function leftovers.is_excluded(pod_uid)
+  local moment = pod_uid and stored_moment(pod_uid)
+  if not moment then
+    return false
+  end
+  local parent_id = split_id(id_of(KEY))
+  local meta = parent_id and meta_of(parent_id) or KEY
+  local created = tonumber(call('HGET', meta, 'created') or '') or 0
+  return created >= moment
+end
+lib[214] = leftovers
+end
+do
 local notes = {}
 local function field(topic, id)
   return ' ' .. topic .. ' ' .. id
@@ -9403,10 +9429,10 @@ end
 function notes.drop(object, topic, id)
   call('HDEL', object.called, field(topic, id))
 end
-lib[214] = notes
+lib[215] = notes
 end
 do
-local notes = lib[214]
+local notes = lib[215]
 local MOST_REPEATS = 1000 -- of one cycle
 local attempts = {}
 local function encode(participant)
@@ -9485,12 +9511,12 @@ function attempts.restore_repeat(object, counted, listed)
   end
   return participant
 end
-lib[215] = attempts
+lib[216] = attempts
 end
 do
-local attempts = lib[215]
+local attempts = lib[216]
 local number = lib[199]
-local notes = lib[214]
+local notes = lib[215]
 local records = lib[2]
 local HOLDER_INDEX, NAME_INDEX = 4, 12
 local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
@@ -9718,11 +9744,11 @@ function participants.unused_row(counted, id)
   local is_taken = call('ZSCORE', counted, id)
   return is_taken and '+' .. id or id
 end
-lib[216] = participants
+lib[217] = participants
 end
 do
-local notes = lib[214]
-local participants = lib[216]
+local notes = lib[215]
+local participants = lib[217]
 local coming = {}
 local SHOWN = 100 -- participants that a status or a message considers
 local function has_flag(json, field)
@@ -9789,7 +9815,7 @@ function coming.display_name(object, id, given_name)
   end
   return ''
 end
-lib[217] = coming
+lib[218] = coming
 end
 do
 local record = lib[35]
@@ -9846,14 +9872,14 @@ function failing.run_once(request, use, act)
   local reason = phase == 'Failed' and object.state.reason
   return {code, until_moment(kind.deadline(object)), phase, reason or ''}
 end
-lib[218] = failing
+lib[219] = failing
 end
 do
-local attempts = lib[215]
-local coming = lib[217]
+local attempts = lib[216]
+local coming = lib[218]
 local read_fields = lib[34]
 local listeners_of, listening = lib[56], lib[57]
-local notes = lib[214]
+local notes = lib[215]
 local records = lib[2]
 local function named_rows(object, zset, limit, rank)
   local ids_and_scores = members(zset, rank or 0, limit, 'WITHSCORES')
@@ -9904,9 +9930,9 @@ local function snapshot(object, kind, waiters_limit, fields)
   fields.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, fields)
 end
-lib[219] = named_rows
-lib[220] = repeat_rows
-lib[221] = snapshot
+lib[220] = named_rows
+lib[221] = repeat_rows
+lib[222] = snapshot
 end
 do
 local announce, broadcast, record = lib[28], lib[30], lib[35]
@@ -9942,13 +9968,13 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local coming = lib[217]
-local failing = lib[218]
+local coming = lib[218]
+local failing = lib[219]
 local record = lib[35]
 local MAKES, USES = lib[48], lib[50]
 local change, number, publish_progress, save_and_announce = lib[194], lib[199], lib[200], lib[204]
-local notes = lib[214]
-local participants = lib[216]
+local notes = lib[215]
+local participants = lib[217]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local SECOND = 1000 -- Kubernetes rounds the time of a failure down to this
@@ -10118,11 +10144,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[218]
+local failing = lib[219]
 local record = lib[35]
 local USES = lib[50]
 local publish_progress, save_and_announce = lib[200], lib[204]
-local participants = lib[216]
+local participants = lib[217]
 local records = lib[2]
 local SECOND = 1000
 local function read_retries()
@@ -10164,8 +10190,20 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[217]
-local failing = lib[218]
+local leftovers = lib[214]
+local records = lib[2]
+operation('latch_exclude', FREES, function()
+  for _, pod in ipairs(records.rows(1, 'pods', {from = true})) do -- `from` must be a whole number
+    if pod.uid then
+      leftovers.note(pod.uid, math.min(NOW, tonumber(pod.from or '') or NOW))
+    end
+  end
+  return {'updated', -1}
+end)
+end
+do
+local coming = lib[218]
+local failing = lib[219]
 local change, save_and_announce = lib[194], lib[204]
 local function note_hold(object, kind, holder, is_superseded)
   if object.state.hold ~= holder then
@@ -10198,7 +10236,7 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[218]
+local failing = lib[219]
 local MAKES = lib[48]
 local change = lib[194]
 operation('latch_fail', GROWS, function()
@@ -10220,7 +10258,7 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[218]
+local failing = lib[219]
 local record = lib[35]
 local USES = lib[50]
 local change, clear_fields = lib[194], lib[195]
@@ -10246,14 +10284,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[217]
-local failing = lib[218]
+local coming = lib[218]
+local failing = lib[219]
 local record = lib[35]
 local change, clear_fields, is_parent, number, publish_state, start_epoch, store_name = lib[194], lib[195],
   lib[196], lib[199], lib[201], lib[205], lib[206]
 local latch_kind = lib[211]
 local end_waits, listening = lib[54], lib[57]
-local notes = lib[214]
+local notes = lib[215]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000 -- members of `cycles`
 local MOST_MISSING_NAMED = 3 -- if more are missing, waiters are told only their number
@@ -10438,36 +10476,37 @@ local BARRIER = latch_kind{
   note_queued = note_queued,
 }
 failing.kinds.barrier = BARRIER
-lib[222] = BARRIER
-lib[223] = add_arrival
-lib[224] = arrival_count
-lib[225] = deadline
-lib[226] = fail_if_overdue
-lib[227] = is_cyclic
-lib[228] = open_if_complete
-lib[229] = progress
-lib[230] = resume_deadline
-lib[231] = set_deadline
-lib[232] = target
+lib[223] = BARRIER
+lib[224] = add_arrival
+lib[225] = arrival_count
+lib[226] = deadline
+lib[227] = fail_if_overdue
+lib[228] = is_cyclic
+lib[229] = open_if_complete
+lib[230] = progress
+lib[231] = resume_deadline
+lib[232] = set_deadline
+lib[233] = target
 end
 do
-local BARRIER = lib[222]
+local BARRIER = lib[223]
 local define = lib[209]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local attempts = lib[215]
+local attempts = lib[216]
 local BARRIER, add_arrival, arrival_count, deadline, fail_if_overdue, open_if_complete, progress, target =
-  lib[222], lib[223], lib[224], lib[225], lib[226], lib[228], lib[229], lib[232]
-local coming = lib[217]
+  lib[223], lib[224], lib[225], lib[226], lib[227], lib[229], lib[230], lib[233]
+local coming = lib[218]
 local MAKES = lib[48]
 local change, number, publish_progress, save_and_announce, stored_reply = lib[194], lib[199], lib[200],
   lib[204], lib[207]
 local load_latch = lib[212]
-local notes = lib[214]
-local participants = lib[216]
+local leftovers = lib[214]
+local notes = lib[215]
+local participants = lib[217]
 local remember = lib[45]
 local function was_reported_before(object, participant)
   local counted_cycle = tonumber(call('ZSCORE', object.cycles, participant.uid) or '')
@@ -10529,6 +10568,9 @@ operation('barrier_arrive', GROWS, function()
     first_reply[#first_reply + 1] = '' -- the reason, which only a failed arrival has
     return first_reply
   end
+  if leftovers.is_excluded(participant.caller) then
+    return {'refused', -1, '', '0', 0, 0, 0, '', ''}
+  end
   local object = load_latch(BARRIER, MAKES)
   fail_if_overdue(object)
   if not object.epoch then -- the barrier does not exist
@@ -10541,15 +10583,15 @@ operation('barrier_arrive', GROWS, function()
 end)
 end
 do
-local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[222],
-  lib[223], lib[225], lib[226], lib[227], lib[228], lib[229]
-local resume_deadline = lib[230]
+local BARRIER, add_arrival, deadline, fail_if_overdue, is_cyclic, open_if_complete, progress = lib[223],
+  lib[224], lib[226], lib[227], lib[228], lib[229], lib[230]
+local resume_deadline = lib[231]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
   lib[193], lib[197], lib[198], lib[199], lib[200], lib[203]
 local save_and_announce, unregister_waiter = lib[204], lib[208]
 local load_latch = lib[212]
-local participants = lib[216]
+local participants = lib[217]
 local function cycle_to_await(object, holder, asked_cycle)
   if not is_cyclic(object) then
     return 1
@@ -10617,14 +10659,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[222],
-  lib[224], lib[225], lib[226], lib[227], lib[229], lib[231], lib[232]
+local BARRIER, arrival_count, deadline, fail_if_overdue, is_cyclic, progress, set_deadline, target = lib[223],
+  lib[225], lib[226], lib[227], lib[228], lib[230], lib[232], lib[233]
 local record = lib[35]
 local USES = lib[50]
 local change, clear_fields, publish_progress, save_and_announce = lib[194], lib[195], lib[200], lib[204]
 local load_latch = lib[212]
-local notes = lib[214]
-local participants = lib[216]
+local notes = lib[215]
+local participants = lib[217]
 local memory_key, remember = lib[40], lib[45]
 local REPLY_WITHOUT_ARRIVAL = 'absent' .. ' -1 0 0 0 0 0 -'
 local function may_withdraw(object, participant)
@@ -10673,10 +10715,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, arrival_count, fail_if_overdue = lib[222], lib[224], lib[226]
+local BARRIER, arrival_count, fail_if_overdue = lib[223], lib[225], lib[227]
 local save_and_announce = lib[204]
 local load_latch = lib[212]
-local named_rows, repeat_rows, snapshot = lib[219], lib[220], lib[221]
+local named_rows, repeat_rows, snapshot = lib[220], lib[221], lib[222]
 operation('barrier_read', FREES, function()
   local arrivals_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -10694,18 +10736,18 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[222]
+local BARRIER = lib[223]
 local reset = lib[213]
 operation('barrier_reset', FREES, function()
   return reset(BARRIER)
 end)
 end
 do
-local attempts = lib[215]
-local BARRIER, arrival_count, is_cyclic, set_deadline = lib[222], lib[224], lib[227], lib[231]
+local attempts = lib[216]
+local BARRIER, arrival_count, is_cyclic, set_deadline = lib[223], lib[225], lib[228], lib[232]
 local change, clear_fields, number, store_name = lib[194], lib[195], lib[199], lib[206]
 local import = lib[210]
-local notes = lib[214]
+local notes = lib[215]
 local recall = lib[42]
 local function was_withdrawn(object, arrival)
   local pod_uid = object.state.phase ~= 'Open' and recall(object, 'withdrawn/' .. arrival.id)
@@ -10755,15 +10797,16 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[217]
-local failing = lib[218]
+local coming = lib[218]
+local failing = lib[219]
 local record = lib[35]
 local change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch =
   lib[194], lib[195], lib[199], lib[200], lib[201], lib[204], lib[205]
 local stored_reply = lib[207]
 local latch_kind, load_latch = lib[211], lib[212]
+local leftovers = lib[214]
 local end_waits = lib[54]
-local participants = lib[216]
+local participants = lib[217]
 local FIELDS = lib[1]
 local remember = lib[45]
 local function deadline()
@@ -10839,6 +10882,9 @@ local function change_counter(use, apply)
   if first_reply then
     return first_reply
   end
+  if leftovers.is_excluded(participant.caller) then -- the uid of the pod that calls or is reported
+    return {'refused', -1, '', '0', 0, 0, ''}
+  end
   local object = load_latch(WAITGROUP, use)
   if not object.epoch then
     return {'absent', -1, '', '0', 0, 0, ''}
@@ -10855,16 +10901,16 @@ local function change_counter(use, apply)
   save_and_announce(object)
   return reply
 end
-lib[233] = WAITGROUP
-lib[234] = begin_round
-lib[235] = change_counter
-lib[236] = count_repeat
-lib[237] = counter
-lib[238] = end_round
-lib[239] = progress
+lib[234] = WAITGROUP
+lib[235] = begin_round
+lib[236] = change_counter
+lib[237] = count_repeat
+lib[238] = counter
+lib[239] = end_round
+lib[240] = progress
 end
 do
-local WAITGROUP = lib[233]
+local WAITGROUP = lib[234]
 local define = lib[209]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
@@ -10874,8 +10920,8 @@ do
 local record = lib[35]
 local MAKES = lib[48]
 local change, number, store_name = lib[194], lib[199], lib[206]
-local notes = lib[214]
-local begin_round, change_counter, count_repeat, counter = lib[234], lib[235], lib[236], lib[237]
+local notes = lib[215]
+local begin_round, change_counter, count_repeat, counter = lib[235], lib[236], lib[237], lib[238]
 local function was_finished(object, participant)
   if call('ZSCORE', object.finished, participant.uid) then
     return true
@@ -10912,14 +10958,14 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local attempts = lib[215]
-local coming = lib[217]
+local attempts = lib[216]
+local coming = lib[218]
 local record = lib[35]
 local USES = lib[50]
 local change, number, store_name = lib[194], lib[199], lib[206]
-local notes = lib[214]
-local participants = lib[216]
-local change_counter, count_repeat, counter, end_round = lib[235], lib[236], lib[237], lib[238]
+local notes = lib[215]
+local participants = lib[217]
+local change_counter, count_repeat, counter, end_round = lib[236], lib[237], lib[238], lib[239]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   local has_enough = left >= 0
@@ -11001,7 +11047,7 @@ local await_creation, ms_since_opening, number, publish_progress, register_waite
   lib[193], lib[197], lib[199], lib[200], lib[203], lib[204]
 local unregister_waiter = lib[208]
 local load_latch = lib[212]
-local WAITGROUP, progress = lib[233], lib[239]
+local WAITGROUP, progress = lib[234], lib[240]
 local function code_for(object, round, allow_idle)
   local phase = object.state.phase
   local has_round_ended = phase == 'Done' or number(object, 'lastcycle') >= round
@@ -11043,8 +11089,8 @@ end)
 end
 do
 local load_latch = lib[212]
-local named_rows, repeat_rows, snapshot = lib[219], lib[220], lib[221]
-local WAITGROUP, counter = lib[233], lib[237]
+local named_rows, repeat_rows, snapshot = lib[220], lib[221], lib[222]
+local WAITGROUP, counter = lib[234], lib[238]
 operation('waitgroup_read', FREES, function()
   local members_limit = whole(1, 'members_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -11065,16 +11111,16 @@ end)
 end
 do
 local reset = lib[213]
-local WAITGROUP = lib[233]
+local WAITGROUP = lib[234]
 operation('waitgroup_reset', FREES, function()
   return reset(WAITGROUP)
 end)
 end
 do
-local attempts = lib[215]
+local attempts = lib[216]
 local change, number, store_name = lib[194], lib[199], lib[206]
 local import = lib[210]
-local WAITGROUP, counter = lib[233], lib[237]
+local WAITGROUP, counter = lib[234], lib[238]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -11283,24 +11329,24 @@ local GATE = latch_kind{
   needs_new_epoch = function() return false end,
   after_new_spec = after_new_spec,
 }
-lib[240] = GATE
-lib[241] = change_cluster
-lib[242] = deadline
-lib[243] = fail_if_overdue
-lib[244] = request_evaluation
-lib[245] = set_deadline
-lib[246] = store_verdict
-lib[247] = update_phase
+lib[241] = GATE
+lib[242] = change_cluster
+lib[243] = deadline
+lib[244] = fail_if_overdue
+lib[245] = request_evaluation
+lib[246] = set_deadline
+lib[247] = store_verdict
+lib[248] = update_phase
 end
 do
-local GATE = lib[240]
+local GATE = lib[241]
 local define = lib[209]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, store_verdict = lib[240], lib[242], lib[243], lib[246]
+local GATE, deadline, fail_if_overdue, store_verdict = lib[241], lib[243], lib[244], lib[247]
 local set = lib[37]
 local USES = lib[50]
 local change, number, publish_progress, save_and_announce = lib[194], lib[199], lib[200], lib[204]
@@ -11348,7 +11394,7 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[240]
+local GATE = lib[241]
 local announce, set = lib[28], lib[37]
 local save_and_announce = lib[204]
 local load_latch = lib[212]
@@ -11368,7 +11414,7 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, update_phase = lib[240], lib[242], lib[243], lib[247]
+local GATE, deadline, fail_if_overdue, update_phase = lib[241], lib[243], lib[244], lib[248]
 local MAKES = lib[48]
 local change, save_and_announce, stored_reply = lib[194], lib[204], lib[207]
 local load_latch = lib[212]
@@ -11400,7 +11446,7 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, deadline, fail_if_overdue, request_evaluation = lib[240], lib[242], lib[243], lib[244]
+local GATE, deadline, fail_if_overdue, request_evaluation = lib[241], lib[243], lib[244], lib[245]
 local MAKES = lib[48]
 local await_creation, ms_since_opening, ms_until_next_poll, number, publish_progress, register_waiter =
   lib[193], lib[197], lib[198], lib[199], lib[200], lib[203]
@@ -11457,10 +11503,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, fail_if_overdue = lib[240], lib[243]
+local GATE, fail_if_overdue = lib[241], lib[244]
 local save_and_announce = lib[204]
 local load_latch = lib[212]
-local snapshot = lib[221]
+local snapshot = lib[222]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = load_latch(GATE)
@@ -11473,14 +11519,14 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[240]
+local GATE = lib[241]
 local reset = lib[213]
 operation('gate_reset', FREES, function()
   return reset(GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[240], lib[245]
+local GATE, set_deadline = lib[241], lib[246]
 local import = lib[210]
 local function revive(object)
   set_deadline(object)
@@ -11491,7 +11537,7 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[240], lib[241], lib[242]
+local GATE, change_cluster, deadline = lib[241], lib[242], lib[243]
 local keys = lib[51]
 local is_parent, save_and_announce = lib[196], lib[204]
 local load_latch = lib[212]
@@ -11574,21 +11620,21 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[222]
-local GATE = lib[240]
+local BARRIER = lib[223]
+local GATE = lib[241]
 local id_of = lib[11]
-local WAITGROUP = lib[233]
+local WAITGROUP = lib[234]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 local function kind_of_latch()
   return KINDS[string.match(id_of(KEY), '^%a+')]
 end
-lib[248] = kind_of_latch
+lib[249] = kind_of_latch
 end
 do
 local announce = lib[28]
 local MENTIONS = lib[49]
 local read_latch, save_and_announce, unregister_waiter = lib[202], lib[204], lib[208]
-local kind_of_latch = lib[248]
+local kind_of_latch = lib[249]
 local load_latch = lib[212]
 local function leave_once(request)
   local object = read_latch()
@@ -11613,7 +11659,7 @@ end
 do
 local MENTIONS = lib[49]
 local save_and_announce = lib[204]
-local kind_of_latch = lib[248]
+local kind_of_latch = lib[249]
 local load_latch = lib[212]
 operation('latch_keep', FREES, function()
   local object = load_latch(kind_of_latch(), MENTIONS)

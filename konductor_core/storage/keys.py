@@ -45,6 +45,9 @@ Namespaces:
     konductor:{ns}:pod:<uid>              string  the installation whose webhook has marked that pod, or whose
                                                   controller has seen it; TTL 24 h
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
+    konductor:{ns}:leftover:<uid>         string  that pod's Job was deleted: the pod does not count at a barrier or
+                                                  wait group created or reset from this moment on, or with 0 at any;
+                                                  TTL 24 h
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s. The controller keeps this key and the next five alive
     konductor:{ns}:refused                string  JSON: workloads without pods because of the webhook; TTL 60 s

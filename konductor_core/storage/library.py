@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_8594e0584e"
+NAME: Final = "konductor_35dddc2e95"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -24,6 +24,7 @@ OPERATIONS: Final = (
     "gate_wait",
     "keys_read",
     "latch_delete",
+    "latch_exclude",
     "latch_expect",
     "latch_fail",
     "latch_hold",

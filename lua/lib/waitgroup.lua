@@ -19,6 +19,7 @@
 --@import latch: change, clear_fields, number, publish_progress, publish_state, save_and_announce, start_epoch
 --@import latch: stored_reply
 --@import latch_lifecycle: latch_kind, load_latch
+--@import leftovers: leftovers
 --@import listeners: end_waits
 --@import participants: participants
 --@import records: FIELDS
@@ -125,6 +126,9 @@ local function change_counter(use, apply)
   local first_reply = stored_reply(request)
   if first_reply then
     return first_reply
+  end
+  if leftovers.is_excluded(participant.caller) then -- the uid of the pod that calls or is reported
+    return {REFUSED, -1, '', '0', 0, 0, ''}
   end
   local object = load_latch(WAITGROUP, use)
   if not object.epoch then

@@ -8,7 +8,7 @@ from konductor_core import Konductor
 from konductor_core.flows.acquisition import binding
 from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.flows.maintenance import presence
-from konductor_core.flows.maintenance.pod_arrivals import expect
+from konductor_core.flows.maintenance.pod_arrivals import exclude, expect
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JobStamp
@@ -127,6 +127,11 @@ def _compete(k: Konductor) -> None:
         k.driver.call(AcquireRequest((crowded,), (1,), f"w{number}", owner=Owner()).call("wait"))
 
 
+def _note_ended_pods(k: Konductor) -> None:
+    k.driver.run(presence.note_gone("ns", "uid"))
+    k.driver.run(exclude(keys.ObjectKeys("ns", Kind.BARRIER, "b"), {"uid": None}))
+
+
 def test_what_is_in_redis_is_what_the_docstring_says(valkey_server: Server) -> None:
     seen = set()
     with Konductor(valkey_server.url, namespace="ns") as k, valkey_server.client(decode_responses=True) as client:
@@ -146,7 +151,7 @@ def test_what_is_in_redis_is_what_the_docstring_says(valkey_server: Server) -> N
         semaphore.acquire(permits=2, holder="twice")
         k.driver.run(presence.show("ns", "uid"))
         k.semaphore("keyed", key="b").renew("p", k.driver.run(acquire(OF_POD, 0))[0].token)
-        k.driver.run(presence.note_gone("ns", "uid"))
+        _note_ended_pods(k)
         both = keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "a"), keys.ObjectKeys("ns", Kind.SEMAPHORE, "s")
         k.driver.call(AcquireRequest(both, (1, 1), "both", owner=Owner()).call("wait"))
         _compete(k)

@@ -26,6 +26,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "gate_wait": ("r", "- a"),
     "keys_read": (9, 9, 0, 9, 9),
     "latch_delete": ("r", "cli"),
+    "latch_exclude": ("+", "pods", "uid", "uid", "from", 7),
     "latch_expect": ("", 0, 1, 7, "+", "participants", "id", "a", "at", 7, "owed", 1, "sentence", "why", "json", "{}"),
     "latch_fail": ("r", "why"),
     "latch_hold": ("barrier/x/v1", 1),

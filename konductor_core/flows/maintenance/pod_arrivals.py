@@ -34,6 +34,7 @@ __all__ = [
     "Repeat",
     "arrive_once",
     "attempt_record_of",
+    "exclude",
     "expect",
     "has_arrived",
     "note_hold",
@@ -41,6 +42,7 @@ __all__ = [
     "withdraw_repeated",
 ]
 
+EXCLUDE: Final = FUNCTIONS["latch_exclude"]
 EXPECT: Final = FUNCTIONS["latch_expect"]
 REPEAT: Final = FUNCTIONS["latch_repeat"]
 EXPECTED: Final = 1_000
@@ -85,6 +87,16 @@ def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]
     rows: list[Record] = [{"id": work, "attempt": attempt, "created": created} for work, attempt, created in repeats]
     for start in range(0, len(rows), EXPECTED):
         yield Call(REPEAT, keys.meta, to_words({}, repeats=rows[start : start + EXPECTED]))
+
+
+def exclude(keys: ObjectKeys, moments: Mapping[str, int | None]) -> Flow[None]:
+    """Keep pods from counting at any barrier or wait group that is created or reset from some moment on.
+
+    `moments` has that moment for each pod's UID. None stands for now, as does any later moment.
+    """
+    rows: list[Record] = [{"uid": uid, "from": "" if from_ms is None else from_ms} for uid, from_ms in moments.items()]
+    for start in range(0, len(rows), EXPECTED):
+        yield Call(EXCLUDE, keys.meta, to_words({}, pods=rows[start : start + EXPECTED]))
 
 
 class Expected(NamedTuple):
@@ -159,12 +171,14 @@ def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
 
 
 @reads
-def arrive_once(keys: ObjectKeys, arrival: str | Participant, request: str, name: str = "") -> Flow[Arrived | Counted]:
+def arrive_once(
+    keys: ObjectKeys, arrival: str | Participant, request: str, name: str = "", caller: str = ""
+) -> Flow[Arrived | Counted]:
     """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
     Calls for the same event have the same `request`. A failed object keeps the arrival for its reopening. Raises
-    `NotFound`, `BelowZero`, `Unavailable`.
+    `NotFound`, `BelowZero`, `Unavailable`, and `Denied` if `caller` is the UID of a pod that was passed to `exclude`.
     """
     if keys.kind is Kind.WAITGROUP:
-        return (yield from waitgroups.done(keys, arrival, 1, 0, name=name, request=request))
-    return (yield from barriers.arrive(keys, arrival, 0, name=name, request=request, has_ended=True))
+        return (yield from waitgroups.done(keys, arrival, 1, 0, name=name, request=request, caller=caller))
+    return (yield from barriers.arrive(keys, arrival, 0, name=name, request=request, has_ended=True, caller=caller))

@@ -114,18 +114,20 @@ def arrive(
     request: str = "",
     pod: str = "",
     has_ended: bool = False,
+    caller: str = "",
 ) -> Flow[Arrived]:
     """Count one arrival. If the barrier does not exist yet, wait up to `exist_ms` for it.
 
     `name` is how messages show the participant. Calls with the same `request` count once and get the same answer.
 
     `pod` is the UID of the pod that arrives, by which `withdraw` can take the arrival back. `has_ended` is for a pod
-    that cannot arrive again: a failed barrier then keeps the arrival for its reopening.
+    that cannot arrive again: a failed barrier then keeps the arrival for its reopening. `caller` is the UID of the pod
+    that has done the work, which is `Denied` if it is left over from an earlier run.
 
     Raises `NotFound` after `exist_ms`, `BarrierFailed`, and `Unavailable`, also if too few replicas acknowledged it.
     """
     participant = Participant.of(arrival, name)
-    about = about_participant(participant, pod=pod, ended="1" if has_ended else "")
+    about = about_participant(participant, pod=pod, ended="1" if has_ended else "", caller=caller)
     call = Call(ARRIVE, keys.meta, (request or new_request_id(), participant.id, *about), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply
@@ -152,6 +154,7 @@ def arrive_and_wait(
     name: str = "",
     who: str = "",
     on_leave: Callable[[Arrived], object] | None = None,
+    caller: str = "",
 ) -> Flow[Opened]:
     """Arrive, then wait until the cycle of that arrival is open.
 
@@ -175,7 +178,7 @@ def arrive_and_wait(
 
     if on_leave:
         yield Undo(withdrawal)
-    arrived = yield from arrive(keys, participant, exist_ms, request=request)
+    arrived = yield from arrive(keys, participant, exist_ms, request=request, caller=caller)
     try:
         return (yield from _BarrierWait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
     except WaitTimeout as error:

@@ -16,7 +16,7 @@ from abc import ABC, abstractmethod
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
-from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
+from konductor_core.errors import Denied, Failed, KeyNeeded, Replaced, Unavailable
 from konductor_core.flows.protocol.named_fields import to_words
 from konductor_core.flows.protocol.objects import absent
 from konductor_core.flows.protocol.steps import (
@@ -329,13 +329,18 @@ def failure_hint(keys: ObjectKeys) -> Flow[str]:
 def call_when_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[Answer]:
     """Return the answer to a call that counts something. Wait up to `exist_ms` for its object to exist.
 
-    Raises `NotFound` after that time, `Unavailable`.
+    Raises `NotFound` after that time, `Unavailable`, and `Denied` for a pod that is left over from an earlier run.
     """
     answer: Answer = yield call
     if answer.reply[0] == Code.ABSENT and exist_ms:
         answer = yield from _repeat_until_created(keys, call, exist_ms)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
+    if answer.reply[0] == Code.REFUSED:
+        raise Denied(
+            f"{keys.id} does not count this pod: its Job was deleted, so its work may be that of an earlier run",
+            hint="let the new run do the work; if no Job will, apply this pod's Job again",
+        )
     return answer
 
 

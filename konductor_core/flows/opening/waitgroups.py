@@ -91,8 +91,8 @@ class _WaitGroupWait(LatchWait[Finished]):
         return Finished(state.current, state.target, state.cycle, state.epoch, state.open_ms)
 
 
-def _call(function: str, keys: ObjectKeys, member: Participant, count: int, request: str) -> Call:
-    arguments = (request or new_request_id(), member.id, count, *about_participant(member))
+def _call(function: str, keys: ObjectKeys, member: Participant, count: int, request: str, *, caller: str) -> Call:
+    arguments = (request or new_request_id(), member.id, count, *about_participant(member, caller=caller))
     return Call(function, keys.meta, arguments, REPORTED)
 
 
@@ -104,12 +104,14 @@ def add(
     *,
     name: str = "",
     request: str = "",
+    caller: str = "",
 ) -> Flow[Counted]:
     """Add one named member, or `count` anonymous ones. If the wait group does not exist yet, wait up to `exist_ms`.
 
-    Calls with the same `request` count once and get the same answer. Raises `NotFound`, `Unavailable`.
+    Calls with the same `request` count once and get the same answer. `caller` is the UID of the calling pod, which is
+    `Denied` if it is left over from an earlier run. Raises `NotFound`, `Unavailable`.
     """
-    call = _call(ADD, keys, Participant.of(member, name), count, request)
+    call = _call(ADD, keys, Participant.of(member, name), count, request, caller=caller)
     answer = yield from call_when_created(keys, call, exist_ms)
     check_replicas(answer, f"what was added to {keys.id}", "add again under the same name")
     return _counted(answer.reply)
@@ -123,9 +125,10 @@ def done(
     *,
     name: str = "",
     request: str = "",
+    caller: str = "",
 ) -> Flow[Counted]:
     """Mark one named member as done, or `count` anonymous ones. Raises `BelowZero`, and the errors of `add`."""
-    call = _call(DONE, keys, Participant.of(member, name), count, request)
+    call = _call(DONE, keys, Participant.of(member, name), count, request, caller=caller)
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply
     if reply[0] == Code.BELOW:

@@ -89,7 +89,7 @@ class Barrier(Handle):
 
         `status` shows the `name`, by default that of this Job or pod. Waits at most `exist_timeout` for the barrier to
         exist. Injected containers set `gang`, so that the controller can take the arrival back when their pod is lost.
-        Raises `NotFound`, `BarrierFailed`.
+        Raises `NotFound`, `BarrierFailed`, and `Denied` in a pod that is left over from an earlier run.
         """
         arrival = self._caller.arrival(holder)
         flow = partial(
@@ -97,6 +97,7 @@ class Barrier(Handle):
             arrival=self._caller.participant(arrival, name),
             exist_ms=to_ms(exist_timeout, what="exist_timeout"),
             pod=self._caller.owner.uid if gang else "",
+            caller=self._caller.owner.uid,
         )
         arrived = self._run(flow, on_progress)
         WITHDRAWN.pop((self._withdrawal_key, arrival), None)
@@ -164,6 +165,7 @@ class Barrier(Handle):
             if self._caller.is_anonymous(holder)
             else None,
             who=self._caller.waiter(self._keys.namespace, holder),
+            caller=self._caller.owner.uid,
         )
         return self._run(flow, on_progress)
 
@@ -234,7 +236,9 @@ class WaitGroup(Handle):
         member, count = _members(member, count)
         participant = self._caller.participant(member, name)
         exist_ms = to_ms(exist_timeout, what="exist_timeout")
-        flow = partial(flows.waitgroups.add, member=participant, count=count, exist_ms=exist_ms)
+        flow = partial(
+            flows.waitgroups.add, member=participant, count=count, exist_ms=exist_ms, caller=self._caller.owner.uid
+        )
         return self._run(flow, on_progress)
 
     def done(
@@ -261,6 +265,7 @@ class WaitGroup(Handle):
             member=participant,
             count=count,
             exist_ms=exist_ms,
+            caller=self._caller.owner.uid,
         )
         result = self._run(flow, on_progress)
         if not result.counted and not member:

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.pods.arrivals import attempt_cache as attempt_cache_module
 from konductor_core.controller.pods.arrivals.epochs import EpochCache
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
+from konductor_core.errors import BelowZero, Denied, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.live.statuses import failures
 from konductor_core.flows.maintenance import gated_waiters, object_metadata, pod_arrivals
 from konductor_core.flows.opening import barriers
@@ -39,6 +39,7 @@ from konductor_core.models import BarrierStatus, Failure, WaitGroupStatus
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
 from konductor_core.rule_flows.superseded import are_superseded, with_followers
 from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.leftovers import leftovers
 from konductor_core.rules.arrivals.outcomes import replaceable_until
 from konductor_core.rules.arrivals.roster import Times, roster, work_of
 from konductor_core.values.identity import Kind, ObjectRef
@@ -110,7 +111,8 @@ class ArrivalReporter:
         """
         self._settled: defaultdict[str, set[str]] = defaultdict(set)
         """What need not be done again for each pod, by its UID. An entry is an object that has the pod's result,
-        `left OBJECT` for a final withdrawal, or the message of an Event about a missing object.
+        `left OBJECT` for a final withdrawal, `excluded MOMENT` for a pod of a deleted Job, or the message of an Event
+        about a missing object.
         """
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
         """By a stopped pod's UID, the objects that have withdrawn the arrival that it made itself. The pod gets that
@@ -238,6 +240,7 @@ class ArrivalReporter:
             # An object that does not exist is not reported as unable to open.
             await self._blocked.note(place, 0)
             if pods:
+                await self._exclude_leftovers(place, pods, None)  # they may be waiting for the object's creation
                 await self._report_missing_object(place, pods)
                 return RETRY_INTERVAL_S
         self._absent_since.pop(place, None)
@@ -282,6 +285,7 @@ class ArrivalReporter:
         keys = keys_of(place)
         own_epoch = await self._store.run(object_metadata.epoch_of(keys)) if place.key else parent_epoch
         start = await self._epochs.start(place, own_epoch, parent_epoch)
+        await self._exclude_leftovers(place, pods, start if own_epoch else None)
         times = await self._times(place, start, jobs)
         jobs = {uid: self._attempt_cache.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
         if await self._attempt_cache.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
@@ -312,6 +316,21 @@ class ArrivalReporter:
         await self._blocked.note(place, lost_arrivals)
         # The roster changes without any event when the time is up in which an ended Job may be replaced.
         return LIST_SPACING_S if may_replace_job else 0.0
+
+    async def _exclude_leftovers(
+        self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]], start: EpochStart | None
+    ) -> None:
+        """Keep the pods of deleted Jobs from counting for a later run. `start` is None if the place does not exist."""
+        reset_ms = start.at_ms if start and start.is_reset else 0
+        moments = leftovers(pods, self._attempt_cache.jobs, reset_ms=reset_ms, exists=start is not None)
+        new_moments = {
+            uid: moment for uid, moment in moments.items() if f"excluded {moment}" not in self._settled.get(uid, ())
+        }
+        if not new_moments:
+            return
+        await self._store.run(pod_arrivals.exclude(keys_of(place.parent), new_moments))
+        for uid, moment in new_moments.items():
+            self._settled[uid].add(f"excluded {moment}")
 
     async def _list_participants(self, place: ObjectRef, place_roster: Roster, epoch_id: str) -> int:
         """Write who is at work and who has failed. Return the number of lost arrivals that keep the place closed."""
@@ -449,10 +468,11 @@ class ArrivalReporter:
         try:
             # Redis answers a repeated request ID with its first reply for a minute. So `request` differs from the
             # `pod/<uid>` of formats 1 and 2, whose stored reply is that of a call that recorded no work.
-            arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request))
-        except (BelowZero, InvalidInput) as error:  # `InvalidInput` means a wrong or a missing key
+            arrival = await self._store.run(pod_arrivals.arrive_once(keys, participant, request, caller=pod.uid))
+        except (Denied, InvalidInput) as error:  # `InvalidInput` means a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
-            await self._recorder.emit(subject, subject_uid, "NotCounted", text)
+            is_leftover = not isinstance(error, BelowZero | InvalidInput)  # which needs no action
+            await self._recorder.emit(subject, subject_uid, "NotCounted", text, is_normal=is_leftover)
             return
         self.on_arrival(place, pod, arrival)
         # Only an arrival that this call has counted is logged, and reported if the object has failed.
