@@ -4,6 +4,7 @@ import random
 import re
 from datetime import UTC, datetime, timedelta
 from enum import Enum
+from itertools import pairwise
 from typing import NamedTuple
 
 from konductor_core.rules.schedules import SCHEDULED
@@ -37,6 +38,11 @@ class Link(Enum):
     def has_barrier(self):
         return self in {Link.BARRIER, Link.WAIT_FOR_BARRIER, Link.GATE_ON_BARRIER}
 
+    @property
+    def is_counted(self):
+        """True if the stage before the link arrives at a barrier or wait group."""
+        return self.has_barrier or self is Link.WAITGROUP
+
 
 class Chain(NamedTuple):
     links: tuple[Link, ...]
@@ -61,6 +67,8 @@ class Chain(NamedTuple):
     """The stage that is an Indexed Job. Each of its two indexes has two tries."""
     selects_by_owner: bool = False
     """True if CronJobs with a run select the Jobs before them by `cronjob/NAME`, and not by label."""
+    calls_koncli: bool = False
+    """True if the stages arrive by a koncli command at the end of their scripts, and not by annotation."""
 
     @classmethod
     def random(cls, seed):
@@ -165,7 +173,13 @@ class Chain(NamedTuple):
             else:
                 annotations["wait-timeout"] = f"{self.timeouts[number - 1]}s"
         for link in self.links[number : number + 1]:
-            if link.has_barrier:
+            if self.calls_koncli and link.is_counted:
+                done = f"waitgroup done {stage} $KONDUCTOR_ARRIVAL_ID"
+                call = f"barrier arrive {stage}" if link.has_barrier else done
+                (container,) = pod_spec["containers"]
+                pod_spec = pod_spec | {"containers": [container | {"command": ["sh", "-c", f"work; koncli {call}"]}]}
+                annotations["connect"] = container["name"]
+            elif link.has_barrier:
                 annotations["arrive-barrier"] = stage
             elif link is Link.WAITGROUP:
                 annotations["done-waitgroup"] = stage
@@ -200,6 +214,18 @@ class Chain(NamedTuple):
             Link.GATE_ON_JOB: {"wait-gate": self.job_name(stage), **mode},
             Link.GATE_ON_BARRIER: {"wait-gate": stage, **mode},
         }[self.links[number]]
+
+    def early_starts(self, starts):
+        """Return the stages whose program has started before the stage before them had done all its work.
+
+        `starts` has for each start the Job's name, and how many programs of each Job had succeeded by then.
+        """
+        return [
+            stage
+            for before, stage in pairwise(self.stages)
+            for job, successes in starts
+            if job == self.job_name(stage) and successes[self.job_name(before)] < self.size(before)
+        ]
 
     def culprit_complaints(self, causes):
         """Return what is wrong with the culprit of a chain whose broken stage has failed, and has stages behind it.

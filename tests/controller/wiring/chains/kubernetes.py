@@ -6,12 +6,15 @@ from contextlib import suppress
 from datetime import datetime
 
 from konductor_core.controller.watches.cluster_cache import Pod
-from konductor_core.errors import Failed, WaitTimeout
+from konductor_core.errors import Failed, KonductorError, WaitTimeout
 from konductor_core.flows.maintenance import gated_waiters
+from konductor_core.flows.opening import barriers, waitgroups
 from konductor_core.flows.protocol.objects import keys_of, resolve
 from konductor_core.pods.annotations import COORDINATED_LABEL
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.participants import Entry
 from konductor_core.rules.schedules import SCHEDULED
-from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import JOB_INDEX, job_labels
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
@@ -41,6 +44,11 @@ class Kubernetes:
         self.failed_pods = 0
         self.pods = {}
         """The names of the pods of each Job, the oldest first."""
+        self.starts = []
+        """For each start of a program, its Job's name and the `_successes` at that time."""
+        self._successes = Counter()
+        """The number of each existing Job's programs that have succeeded."""
+        self._job_tasks = {}
         self._job_count = 0
 
     def get(self, namespace, plural, *_options):
@@ -55,16 +63,53 @@ class Kubernetes:
         self._job_count += 1
         create(self._world, key, merged(manifest, {"metadata": {"uid": f"{self._job_count:08}-uid"}}))
         self.pods[key.name] = []
-        self.tasks.append(asyncio.create_task(self._run_job(key, self._job_count, seconds, exit_code)))
+        self._job_tasks[key.name] = asyncio.create_task(self._run_job(key, self._job_count, seconds, exit_code))
+        self.tasks.append(self._job_tasks[key.name])
 
-    def delete_job(self, name):
-        """Delete a Job that has ended, and then its pods, as the garbage collector does."""
-        del self.outcomes[name]
+    def delete_job(self, name, stop_seconds=0):
+        """Delete a Job, and then its pods, as the garbage collector does.
+
+        A program that runs ignores SIGTERM, and finishes its work after `stop_seconds`.
+        """
+        self._job_tasks.pop(name).cancel()
+        for records in (self.outcomes, self.working, self._successes):
+            records.pop(name, None)
         self._world.api.put(ObjectRef("Job", "etl", name), None)
         for pod in self.pods.pop(name):
             if body := self._world.api.objects.get(pod_key(pod)):
                 self._change_pod(pod, {"metadata": {"deletionTimestamp": now(self._world)}})
-                self._world.remove_pod(pod, watched=COORDINATED_LABEL in body["metadata"]["labels"])
+                if body["status"]["phase"] == "Running":
+                    self.tasks.append(asyncio.create_task(self._stop_slowly(pod, stop_seconds)))
+                else:
+                    self._remove_pod(pod)
+
+    async def _stop_slowly(self, name, seconds):
+        await asyncio.sleep(seconds)
+        exit_code = self._call_koncli(name)
+        end = {"exitCode": exit_code, "finishedAt": now(self._world)}
+        self._set_app(name, "Failed" if exit_code else "Succeeded", {"terminated": end})
+        self._remove_pod(name)
+
+    def _remove_pod(self, name):
+        self._world.remove_pod(name, watched=COORDINATED_LABEL in self._world.pod(name)["metadata"]["labels"])
+
+    def _call_koncli(self, name):
+        """Make the arrival with which a pod's command ends, if it has one. Return the exit code."""
+        pod = Attempt.of(self._world.pod(name))
+        run = self._world.k.driver.run
+        for target in pod.targets if pod else ():
+            if target.on != "command":
+                continue
+            keys = keys_of(run(resolve(pod.object_of(target), pod.run)))
+            participant = Entry.of(pod, target, None).participant
+            try:
+                if keys.kind is Kind.BARRIER:
+                    run(barriers.arrive(keys, participant, 0, caller=pod.uid))
+                else:
+                    run(waitgroups.done(keys, participant, 1, 0, caller=pod.uid))
+            except KonductorError as error:
+                return error.exit_code
+        return 0
 
     async def until(self, condition):
         while not condition():
@@ -171,11 +216,15 @@ class Kubernetes:
             return False
 
         self.working[job_key.name] += 1
+        self.starts.append((job_key.name, self._successes.copy()))
         times = {"startedAt": now(self._world)}
         self._set_app(name, "Running", {"running": times})
         self._count(job_key)
         await asyncio.sleep(seconds)
         self.working[job_key.name] -= 1
+        if not exit_code:
+            self._successes[job_key.name] += 1
+            exit_code = self._call_koncli(name)
         end = {"exitCode": exit_code, "reason": "Error" if exit_code else "Completed", "finishedAt": now(self._world)}
         self._set_app(name, "Failed" if exit_code else "Succeeded", {"terminated": times | end})
         return not exit_code

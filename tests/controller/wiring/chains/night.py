@@ -76,13 +76,17 @@ class Night:
         for name, size, adder in chain.waitgroups():
             self.kubernetes.tasks.append(asyncio.create_task(self._add_members(name, size, adder)))
 
-    async def clear(self, chain):
-        """Prepare the repetition of a night that has ended: delete its Jobs, and reset its resources."""
+    async def clear(self, chain, stop_seconds=0):
+        """Prepare the repetition of a night: delete its Jobs, and a second later reset its resources.
+
+        The programs that still run finish their work `stop_seconds` after the deletion.
+        """
         for task in self.kubernetes.tasks:  # a wait group may still await the Job that adds its member
             task.cancel()
         self.kubernetes.tasks.clear()
         for stage in reversed(chain.stages):
-            self.kubernetes.delete_job(chain.job_name(stage))
+            self.kubernetes.delete_job(chain.job_name(stage), stop_seconds)
+        self.kubernetes.starts.clear()
         await self._world.wait(1)
         for resource in chain.resources():
             with suppress(NotFound):  # nothing has used the key
