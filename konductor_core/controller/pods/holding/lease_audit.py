@@ -157,15 +157,18 @@ class LeaseAuditor:
         # The lease is gone. The history may say how it ended.
         history = await self._store.run(objects.events(keys_of(ref), MAX_HISTORY_EVENTS, None))
         end_event = _last_end(history, names, pod.uid)
-        if end_event is None:
-            return False
+        if end_event:
+            self._report_end(pod, ref, end_event)
+        return end_event is not None
+
+    def _report_end(self, pod: Pod, ref: ObjectRef, end_event: Event) -> None:
+        """Report the history event that has ended a pod's lease, as a loss or a release."""
         if end_event.type == "released" and end_event.at_ms < pod.created_ms:
-            return True  # the lease was that of an earlier pod with the same holder name
+            return  # the lease was that of an earlier pod with the same holder name
         if cause := cause_of(end_event):
             self._lost_leases.lose(pod, ref, cause)
         elif end_event.type == "released":
             self._lost_leases.note_release(pod, ref, end_event)
-        return True
 
 
 def _relies_on_leases(pod: Pod) -> bool:
