@@ -30,7 +30,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole, member_name
 from konductor_core.values.names import check_count, check_holder, check_priority
-from konductor_core.values.participants import COPY, Participant
+from konductor_core.values.participants import COPY, NEVER_RESTARTS, Participant
 
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.permits import AcquireRequest, Releaser
@@ -205,7 +205,7 @@ class Caller(NamedTuple):
         attempt = self.owner.uid or pod_participant.attempt
         pool = f"#{pod_participant.id}"
         container, _, start = process.container_start().partition(":")
-        if container:
+        if container and NEVER_RESTARTS not in os.environ:
             attempt, pool = f"{attempt}/{container}/{start}", f"{pool}#{container}"
         return Participant("", shown_name, attempt, pool)
 

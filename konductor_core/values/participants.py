@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["COPY", "VARIABLES", "Participant", "participant_of"]
+__all__ = ["COPY", "NEVER_RESTARTS", "VARIABLES", "Participant", "participant_of"]
 
 VARIABLES: Final = {
     "name": "KONDUCTOR_ARRIVAL_NAME",
@@ -20,6 +20,9 @@ VARIABLES: Final = {
 
 COPY: Final = "KONDUCTOR_POD_COPY"
 """The variable that marks a copy of a pod, which is no participant."""
+
+NEVER_RESTARTS: Final = "KONDUCTOR_NEVER_RESTARTS"
+"""Set in a sidecar with the local API if none of the pod's own containers can restart: the pod is then one attempt."""
 
 
 class Participant(NamedTuple):

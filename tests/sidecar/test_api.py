@@ -142,7 +142,16 @@ def test_members_of_a_wait_group_are_added_and_done(pod: Pod, api: Api) -> None:
     assert api.get("/v1/waitgroups/w").document["phase"] == "Done"
 
 
-def test_the_pod_of_a_job_must_name_what_is_done(pod: Pod) -> None:
+def test_a_job_that_never_restarts_a_container_need_not_name_what_is_done(pod: Pod) -> None:
+    pod.k.waitgroup("w").define()
+    pod.k.waitgroup("w").add(count=3)
+    job = {"KONDUCTOR_ARRIVAL_ID": "load", "KONDUCTOR_ARRIVAL_ATTEMPT": "uid-of-load"}
+    pod.keep("--api", "--no-loopback", KONDUCTOR_NEVER_RESTARTS="true", **job)
+    with closing(Api(pod.volume)) as api:
+        assert [api.post("/v1/waitgroups/w/done").document["counter"] for _ in range(2)] == [2, 1]
+
+
+def test_a_job_whose_containers_can_restart_must_name_what_is_done(pod: Pod) -> None:
     pod.k.waitgroup("w").define()
     pod.keep("--api", "--no-loopback", KONDUCTOR_ARRIVAL_ID="load", KONDUCTOR_ARRIVAL_ATTEMPT="uid-of-load")
     with closing(Api(pod.volume)) as api:

@@ -426,6 +426,15 @@ def test_in_the_hosts_network_the_api_stays_off_loopback() -> None:
     assert named(injected({"api": "true"}, hostNetwork=True), "konductor-keeper")["args"][-1] == "--no-loopback"
 
 
+@pytest.mark.parametrize(
+    "policy, init_policy, is_told", [("Never", None, True), ("OnFailure", None, False), ("Never", "Always", False)]
+)
+def test_the_api_is_told_if_no_container_can_restart(policy, init_policy, is_told) -> None:
+    init = {"name": "proxy", "image": "proxy"} | ({"restartPolicy": init_policy} if init_policy else {})
+    keeper = named(injected({"api": "true"}, restartPolicy=policy, initContainers=[init]), "konductor-keeper")
+    assert ("KONDUCTOR_NEVER_RESTARTS" in [variable["name"] for variable in keeper["env"]]) == is_told
+
+
 def test_a_pod_that_waits_unscheduled_gets_one_scheduling_gate_beside_its_own() -> None:
     found = injected({"wait-barrier": "a,b", "wait-mode": "schedule"}, schedulingGates=[{"name": "quota"}])
     assert found["spec"]["schedulingGates"] == [{"name": "quota"}, {"name": "konductor.io/wait"}]

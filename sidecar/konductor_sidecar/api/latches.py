@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Denied
 from konductor_core.values.identity import Kind
-from konductor_core.values.participants import Participant
+from konductor_core.values.participants import NEVER_RESTARTS, Participant
 from konductor_core.values.process import arrival_id, arrival_name, owner
 from konductor_sidecar.api.documents import handle, status
 
@@ -117,9 +117,9 @@ class LatchVerbs:
 
 
 def _check_unnamed_done() -> None:
-    """Raise `Denied` in the pod of a Job. A request does not show which start of which container has sent it."""
-    if Participant.from_env(os.environ).outlasts(owner(os.environ).pod):
+    """Raise `Denied` if a Job's container can restart. A request does not show which start has sent it."""
+    if NEVER_RESTARTS not in os.environ and Participant.from_env(os.environ).outlasts(owner(os.environ).pod):
         raise Denied(
-            "the local API cannot tell a Job's retry from its next task, and would count an unnamed task twice",
-            hint='name the task in "member"; it need not have been added by name',
+            "the local API does not see a container's restart, and would count an unnamed task twice",
+            hint='name the task in "member", which need not have been added by name; or use restartPolicy: Never',
         )

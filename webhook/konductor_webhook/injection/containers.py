@@ -30,6 +30,7 @@ from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import ACQUIRE_IN_KEEPER, HOLD_ROLE, RESTARTS_ALWAYS, PodRole
 from konductor_core.values.names import LABEL_MAX
+from konductor_core.values.participants import NEVER_RESTARTS
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
 from konductor_webhook.injection.environment import POD_VARIABLES
@@ -160,6 +161,8 @@ class ContainerBuilder:
     """The pod's part in that hold."""
     restarts_always: bool = False
     """True if the pod has `restartPolicy: Always`."""
+    never_restarts: bool = False
+    """True if the kubelet restarts none of the pod's own containers."""
     grace_ms: int = 0
     """The pod's termination grace period."""
 
@@ -271,6 +274,8 @@ class ContainerBuilder:
         container = self._container(KEEPER, "keep", *args)
         if self._acquires_in_keeper:
             container["env"] += self._acquire_variables()
+        if self.requested.api and self.never_restarts:
+            container["env"] += [{"name": NEVER_RESTARTS, "value": "true"}]
         hook = _SIGNAL_HOOK if self.hands_over else _READY_HOOK
         return {**container, "restartPolicy": "Always", "lifecycle": hook}
 

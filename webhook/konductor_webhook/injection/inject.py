@@ -36,7 +36,7 @@ from konductor_core.pods.annotations import (
 from konductor_core.pods.grants import GRANT_PREFIX
 from konductor_core.pods.meshes import PROXIES
 from konductor_core.pods.parsed_annotations import ParsedAnnotations
-from konductor_core.pods.plan import Custody, Plan
+from konductor_core.pods.plan import Custody, Plan, is_sidecar
 from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_warning
 from konductor_core.pods.typo_warnings import typo_warnings
 from konductor_core.pods.variables import Variables
@@ -280,6 +280,7 @@ def _container_builder(
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
         restarts_always=spec.get("restartPolicy") == "Always",
+        never_restarts=not KubePod({"spec": spec}).may_restart and not any(map(is_sidecar, own_init_containers(spec))),
         hold=hold,
         role=role_in_hold(metadata, requested, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
