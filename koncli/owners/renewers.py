@@ -68,6 +68,8 @@ class Renewer:
             prefix = _holder_prefix(self._app, self._namespace, lease.ref, lease.holder)
             state = lease._state  # noqa: SLF001 - our own
             facts = (f"{self._namespace} {lease.ref}", lease.holder, lease.token, lease.permits, " ".join(lease.slots))
+            # A script that repeats its acquire under a new name needs a new renewer: the former name has left.
+            member_checksum = crc32((state.member or "").encode())
             rows.append(
                 {
                     "target": [state.keys.kind.value, state.keys.name, state.keys.key],
@@ -76,7 +78,7 @@ class Renewer:
                     "member": state.member,
                     "ttl_ms": lease.ttl_ms,
                     "left_s": lease.expires_in,
-                    "path": f"{prefix}{lease.token}-{self._script.session}-{machine}",
+                    "path": f"{prefix}{lease.token}-{self._script.session}-{machine}-{member_checksum:08x}",
                     "description": "\n".join(map(str, (*facts, state.member or ""))),
                 }
             )
