@@ -5,6 +5,7 @@ import pytest
 from konductor_core.controller.pods.stopping.stop_requests import StopRequestHandler
 from konductor_core.kube_client import Forbidden, Invalid
 from konductor_core.pods.annotations import STOPPED
+from konductor_core.values.process import Owner
 from tests.controller.wiring.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.wiring.world import DELETING, containers, pod_key, ref
 
@@ -222,7 +223,7 @@ async def test_a_pod_that_has_released_just_before_a_reset_is_not_stopped(world)
     world.add_pod("old", *WORKS, acquire_mutex="m", on_lost="delete-pod", api="true")
     lease = world.hold(M, "old")
     await replica.notice(M)
-    world.handle(M).release("old", lease.token)
+    world.k.as_pod(owner=Owner("old", "uid-old")).permits(M).release("old", lease.token)
     world.handle(M).reset()
     await replica.notice(M)
     await world.wait(100)
