@@ -111,6 +111,18 @@ def test_a_second_run_is_refused_or_right(namespace, pipeline, order_seed):
     namespace.until_status("job/load", {"succeeded": 1})
 
 
+@pytest.mark.parametrize("shape", SHAPES, ids=["one", "several", "indexed"])
+def test_a_wait_group_is_refused_only_after_its_workers_are_deleted(namespace, shape):
+    namespace.apply(barrier("tasks") | {"kind": "WaitGroup", "spec": {}})
+    koncli(namespace, "waitgroup", "add", "tasks", "--count", str(shape.get("completions", 1)))
+    namespace.apply(job("work", annotated("work", "true", done_waitgroup="tasks"), **shape))
+    namespace.until_status("waitgroup/tasks", {"phase": "Done"})
+    merge = yaml.safe_dump(job("merge", annotated("merge", "true", wait_waitgroup="tasks")))
+    assert "created" in namespace("create", "--dry-run=server", "-f", "-", given=merge)
+    namespace("delete", "jobs", "--all")
+    assert "whose work was deleted" in namespace("create", "-f", "-", given=merge, check=False)
+
+
 def manifests_with_barriers():
     """Yield the manifests of each page of the manual, and of each example, that has a Barrier."""
     texts = {

@@ -32,7 +32,9 @@ def gate(namespace="etl", **status):
 
 
 def group():
-    return resource("WaitGroup", {"phase": "Done", "finished": [ONE[0] | {"at": OPENED}]})
+    """A wait group lists a Job under its UID, and not under its name as a barrier does."""
+    row = ONE[0] | {"at": OPENED, "id": ONE[0]["attempt"], "work": ONE[0]["id"]}
+    return resource("WaitGroup", {"phase": "Done", "finished": [row]})
 
 
 def again(rows):

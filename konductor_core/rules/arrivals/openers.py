@@ -124,7 +124,7 @@ def _counted_jobs(counted: list[Json], repeats: list[Json]) -> list[Opener]:
     for row in counted:
         attempt, work = row.get("attempt", ""), _work_of(row)
         # A person has no attempt, and a pod with a generated name and no Job has its UID as its ID.
-        if attempt and attempt != row["id"]:
+        if attempt and attempt != work:
             name = work.rpartition("/")[0] if "/" in attempt and "/" in work else work
             openers[work] = Opener(name, moment_ms(row["at"]), frozenset(uids.get(work, ())))
     return list(openers.values())
