@@ -269,7 +269,9 @@ class WaitGroup(Handle):
         )
         result = self._run(flow, on_progress)
         if not result.counted and not member:
-            warn_uncounted(self._keys.id, "an earlier attempt of this container", "done(task_id)")
+            warn_uncounted(
+                self._keys.id, "an earlier attempt of this container", "done(TASK), or koncli waitgroup done NAME TASK"
+            )
         return result
 
     def wait(
