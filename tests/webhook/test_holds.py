@@ -7,6 +7,7 @@ import pytest
 from konductor_core.errors import InvalidInput
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.members import ACQUIRE_IN_KEEPER, HOLD_ROLE, JOB_STAMP, RESTARTS_ALWAYS, PodRole
+from konductor_core.values.participants import NEVER_RESTARTS
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
 from tests.webhook.cluster import api_with, warnings, webhook
@@ -153,4 +154,4 @@ def test_a_keeper_that_runs_the_acquire_has_all_its_variables(annotations, in_ke
     made = admitted(of_job(MUTEX | annotations)).pod
     acquirer, keeper = (named(made, f"konductor-{name}")["env"] for name in ("acquire", "keeper"))
     assert ({"name": ACQUIRE_IN_KEEPER, "value": "true"} in acquirer) == in_keeper
-    assert keeper == acquirer
+    assert [variable for variable in keeper if variable["name"] != NEVER_RESTARTS] == acquirer
