@@ -141,10 +141,12 @@ def await_releases(app: App, refs: Sequence[ObjectRef], limit_ms: int | None, pr
 
     Raises `Unavailable` or `NotFound` if Redis or an object is still missing after `limit_ms`.
     """
-    if not _marks():
+    marks = _marks()
+    pending = [ref for ref in refs if marks and any(mark.startswith(_object_prefix(app, ref)) for mark in marks)]
+    if not pending:
         return 0.0
     began = boottime()
-    for ref in refs:
+    for ref in pending:
         flow = _await_release(ref, _object_prefix(app, ref), limit_ms, began)
         app.client(ref.namespace).driver.run(flow, notify=progress)
     return boottime() - began

@@ -1,10 +1,13 @@
 """A command that ends a lease while Redis is away takes effect when Redis is back, and spares every other lease."""
 
+import os
+import socket
 import subprocess
 from contextlib import contextmanager
 
 import pytest
 
+from koncli.owners.pending_releases import MARK_PREFIX
 from konductor_core.storage import keys
 from tests.cli.scripts import VERBS, holders
 from tests.support.proxy import Proxy
@@ -184,3 +187,10 @@ def test_a_loop_that_repeats_its_unlock_leaves_one_process(cli_here, proxy_of_cl
     with shell(cli_here) as run, outage(proxy_of_cli):
         assert [run("koncli mutex unlock m") for _ in range(3)] == [5] * 3
         assert len(cli_here.renewers()) == 1
+
+
+def test_the_pending_release_of_another_object_does_not_shorten_a_timeout(host):
+    host.k.mutex("m").lock(renew=False)
+    with socket.socket(socket.AF_UNIX) as marked:
+        marked.bind(f"\0{MARK_PREFIX}of-another-object-{os.getpid()}")
+        assert "timed out after 200ms" in host("mutex", "lock", "m", "--timeout", "200ms").err
