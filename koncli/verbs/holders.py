@@ -101,7 +101,7 @@ def holder_without_leases(app: App, ref: ObjectRef, holder: str | None) -> str |
     return holder or _holder_of_exec(app, [ref]) or (None if app.settings.holder_is_shared else app.holder)
 
 
-def releaser_of(app: App, holder: str | None, token: int | None) -> Releaser:
+def releaser_of(app: App, ref: ObjectRef, holder: str | None, token: int | None) -> Releaser:
     """Return who ends a lease. Without `--holder` and `--token`, a command ends only the shares that are its own."""
     from konductor_core.flows.acquisition.permits import Releaser
 
@@ -109,14 +109,21 @@ def releaser_of(app: App, holder: str | None, token: int | None) -> Releaser:
     if holder is not None or token is not None:
         return Releaser(pod)
     script = Script.calling(app.env) if app.settings.holder_is_default else None
-    is_within_exec = bool(app.env.get("KONDUCTOR_WITHIN"))
-    return Releaser(pod, "share" if is_within_exec else "own", script)
+    return Releaser(pod, "share" if _may_be_held_by_exec(app, ref) else "own", script)
+
+
+def _may_be_held_by_exec(app: App, ref: ObjectRef) -> bool:
+    """Return whether a `koncli exec` around this process may hold an object. Pods have no record of that."""
+    outermost_holder = app.env.get("KONDUCTOR_WITHIN")
+    if outermost_holder in ExecHolders.read(app.env).names:
+        return bool(_holder_of_exec(app, [ref]))
+    return bool(outermost_holder)
 
 
 def ending_client(app: App, ref: ObjectRef, holder: str | None, token: int | None) -> Konductor:
     """Return the client that ends a Once's run. Without a holder or a token, it spares other scripts that work."""
     client = app.client(ref.namespace)
-    script = releaser_of(app, holder, token).script
+    script = releaser_of(app, ref, holder, token).script
     return client.as_pod(sharing=script) if script else client
 
 

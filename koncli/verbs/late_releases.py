@@ -70,7 +70,7 @@ class LateRelease:
         """The holder of the lease. None while only Redis' list of the leases can show it."""
         self._failed_at = boottime()
         self.script = Script.calling(app.env)
-        releaser = releaser_of(app, holder, token)
+        releaser = releaser_of(app, ref, holder, token)
         # Under a name that the user has chosen, another machine may join the lease before the release arrives.
         is_exact = releaser.script or releaser.scope == "share"
         self._releaser = releaser if is_exact else releaser._replace(scope="retry")

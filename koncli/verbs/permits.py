@@ -155,7 +155,7 @@ def release(
     with repeated_if_unanswered(app, ref, holder, token) as note_holder, acting(app, ref, holder) as holder_name:
         note_holder(holder_name)
         try:
-            flow = permits.release(keys_of(ref), holder_name, token, by=releaser_of(app, holder, token))
+            flow = permits.release(keys_of(ref), holder_name, token, by=releaser_of(app, ref, holder, token))
             outcome = str(app.client(ref.namespace).driver.run(flow))
         except (NotFound, KeptByOthers) as error:
             outcome = "not-held" if isinstance(error, NotFound) else "kept"
