@@ -5,6 +5,7 @@ import pytest
 from konductor_core.flows.acquisition import leases
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from konductor_core.values.process import Owner
 from tests.controller.emulation import pods
 from tests.controller.pods.holders import WAITS, S, exists, expire, holder, states, told
 from tests.controller.stage import Stage, eventually
@@ -107,7 +108,7 @@ async def test_other_ends_of_leases_are_no_losses(server, what):
         status = {"phase": "Pending"} if what == "before its start" else states(WAITS)
         uid = await holder(stage, "delete-pod", status=status)
         if what == "released":
-            await semaphore.release("p")
+            await stage.konductor.as_pod(owner=Owner("p", uid)).permits("semaphore/s").release("p")
         elif what == "of its program":
             await pods.acquire(stage, "p/0123456789", pod="p", uid=uid)
             await stage.shown("s", Kind.SEMAPHORE, inUse=2)
